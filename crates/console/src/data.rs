@@ -104,7 +104,7 @@ impl Slice {
         let [organisation, workspace, key, region] = self.filter.clone();
         let filter = Filter { organisation, workspace, key, region, user: None, from: range.start, until: range.end };
         let period = if self.hourly { UsagePeriod::Hour } else { UsagePeriod::All };
-        UsageQuery { by: self.by.clone(), by_person: false, period, filter, scope: UsageScope::Region }
+        UsageQuery { by: self.by.clone(), by_person: false, period, filter, scope: UsageScope::Region, paging: Default::default() }
     }
 }
 

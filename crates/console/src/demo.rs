@@ -119,6 +119,7 @@ impl Demo {
             period: UsagePeriod::All,
             filter,
             scope: tidegate_admin::read::UsageScope::Region,
+            paging: Default::default(),
         };
         budget.used_micro_usd += Row::sum(&self.usage(source, regions, &query)?).charged.micro_dollars_rounded_up().unsigned_abs();
         Ok(())

@@ -128,6 +128,7 @@ pub struct Admin {
     parts: Arc<AdminParts>,
     sign_ins: Arc<sign_ins::Pending>,
     last_audit: Arc<faults::LastAudit>,
+    last_directory: Arc<people::LastDirectory>,
     /// Set if the only edge runs in this process.
     embedded: Option<Arc<Embedded>>,
     /// `None` without Raft.
@@ -149,7 +150,14 @@ pub async fn serve(admin: Admin, listener: Arc<dyn Accept>) {
 impl Admin {
     /// An API over these parts.
     pub fn new(parts: AdminParts) -> Admin {
-        Admin { parts: Arc::new(parts), sign_ins: Arc::default(), last_audit: Arc::default(), embedded: None, standing: None }
+        Admin {
+            parts: Arc::new(parts),
+            sign_ins: Arc::default(),
+            last_audit: Arc::default(),
+            last_directory: Arc::default(),
+            embedded: None,
+            standing: None,
+        }
     }
 
     pub(crate) fn with_standing(self, standing: Arc<Standing>) -> Self {

@@ -6,7 +6,7 @@
 //!
 //! | file | job |
 //! |---|---|
-//! | `store` | the totals and the log on disk |
+//! | `store` | the log of batches, beside the totals of `tidegate_history` |
 //! | `service` | what edges and other nodes call |
 //! | `replication` | copying from the other nodes |
 //! | `revoked` | keeping the names of revoked keys |
@@ -32,7 +32,7 @@ pub(crate) use backup::{Backup, StagedRestore, WriteBackup};
 pub use node::{MeshUsage, UsageConfig, UsageError, UsageParts};
 pub(crate) use progress::regions;
 pub use store::SERVER_EDGE;
-pub(crate) use store::{Question, Series};
+pub(crate) use store::Store;
 
 impl MeshUsage {
     /// Starts the tasks, which end when `tasks` are asked to stop. They do nothing until this node is in a cluster.

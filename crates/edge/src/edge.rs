@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use tidegate_journal::progress::Destination;
+use tidegate_proto::FeatureLevel;
 use tidegate_runtime::ops::{Condition, Readiness};
 use tidegate_runtime::tls::Reloader;
 use tidegate_runtime::{BoxFuture, Shutdown, Tasks};
@@ -178,6 +179,14 @@ impl Edge {
                 shared.records.content.close();
                 shared.storage.close();
                 shared.spend.ledger.close();
+                let totals = shared.spend.ledger.totals();
+                let may_roll_back = shared.link.cluster_level.get().is_none_or(|level| level < FeatureLevel::V8);
+                if may_roll_back
+                    && totals.is_reported()
+                    && let Err(error) = totals.prepare_rollback()
+                {
+                    tracing::warn!(%error, "after a rollback, this edge would get its budgets only from Redis and control nodes");
+                }
             });
             if let Err(error) = joined.await {
                 tracing::error!(%error, "cannot stop the worker threads cleanly at shutdown");

@@ -203,7 +203,7 @@ fn shared(config: EdgeConfig, key_grace: Duration, clock: Clock) -> Arc<Shared> 
             uptime: Uptime::default(),
         },
         spend: Spend {
-            totals: TotalsSource::Local(Arc::clone(&ledger)),
+            totals: TotalsSource::Local(Arc::clone(ledger.totals()), clock),
             ledger,
             quotas: Arc::new(Quotas::new(gate, remote, quota_metrics)),
             mesh_totals: None,

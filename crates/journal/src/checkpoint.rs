@@ -1,135 +1,90 @@
-//! The checkpoint file: the usage totals and open requests at one position of the journal. With it, a restart replays seconds of journal
-//! instead of days.
+//! Files of sums: a checkpoint of the journal, and the usage totals up to it.
 //!
-//! The file is replaced atomically. If it fails verification, it is ignored and the whole journal is replayed.
+//! 0.6.0 has all of an edge's totals in one such file. This version reads it once, writes it for a rollback, and fills a region's ledger from one.
 
-use std::collections::HashMap;
 use std::fs::File;
-use std::io::{self, BufReader};
+use std::io::{self, BufReader, BufWriter, Write};
 use std::path::Path;
 
 use prost::Message;
-use tidegate_ledger::{Rollups, Row};
-use tidegate_proto::v1::{Begun, Delivered, GenerationRecord, Holding, JournalPosition, RollupHead, RollupRow};
+use tidegate_durable::{Readers, Replacement};
+use tidegate_ledger::Row;
+use tidegate_proto::v1::{JournalPosition, RollupHead, RollupRow};
 
 use crate::frame::{self, Frame};
 use crate::segment::Position;
 
-/// What a checkpoint file says.
-#[derive(Debug, Default)]
-pub struct Checkpoint {
-    /// As of which place in the journal.
-    pub position: Position,
-    /// What was used until there.
-    pub rollups: Rollups,
-    /// Begun and not ended, each with what it had delivered.
-    pub open: Vec<(Begun, Option<Delivered>)>,
-    /// What attempts of the open ones have reserved.
-    pub holding: Vec<Holding>,
-    /// Ended and not settled with the counting store.
-    pub unsettled: Vec<GenerationRecord>,
+/// A position of the journal, and the requests that are not done there. With it, a restart replays seconds of journal instead of days.
+pub type Checkpoint = RollupHead;
+
+/// A file whose checkpoint has been read.
+pub(crate) struct SumsFile {
+    pub(crate) checkpoint: Checkpoint,
+    file: BufReader<File>,
 }
 
-/// Requests that are not done at the place of a checkpoint file.
-#[derive(Debug, Default)]
-pub struct Requests {
-    /// Begun and not ended.
-    pub open: Vec<Begun>,
-    /// What the open ones had delivered, where anything.
-    pub delivered: Vec<Delivered>,
-    /// What attempts of the open ones have reserved.
-    pub holding: Vec<Holding>,
-    /// Ended and not settled with the counting store.
-    pub unsettled: Vec<GenerationRecord>,
+/// Gets each row of a file that is being written.
+pub(crate) type WriteRow<'a> = &'a mut dyn FnMut(Row) -> io::Result<()>;
+
+/// A checkpoint without requests.
+pub fn at(position: Position, now_ms: u64) -> Checkpoint {
+    let position = Some(JournalPosition { segment: position.segment, offset: position.offset });
+    Checkpoint { position, written_ms: now_ms, ..Checkpoint::default() }
 }
 
-/// The bytes of a checkpoint file.
-pub fn encode(rollups: &Rollups, requests: Requests, position: Position, now_ms: u64) -> Vec<u8> {
-    let mut out = Vec::with_capacity(64 + rollups.len() * 200);
-    let head = RollupHead {
-        format: FORMAT,
-        position: Some(JournalPosition { segment: position.segment, offset: position.offset }),
-        written_ms: now_ms,
-        rows: rollups.len() as u64,
-        open: requests.open,
-        delivered: requests.delivered,
-        unsettled: requests.unsettled,
-        holding: requests.holding,
-    };
-    frame::append(&mut out, &head);
-    for row in rollups.rows() {
-        frame::append(&mut out, &RollupRow::from(&row));
+pub(crate) fn position_of(checkpoint: &Checkpoint) -> Position {
+    let JournalPosition { segment, offset } = checkpoint.position.unwrap_or_default();
+    Position { segment, offset }
+}
+
+impl SumsFile {
+    /// `None` when there is no file whose start verifies.
+    pub(crate) fn open(path: &Path) -> io::Result<Option<Self>> {
+        let mut file = match File::open(path) {
+            Ok(file) => BufReader::with_capacity(64 * 1024, file),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            Err(error) => return Err(error),
+        };
+        let checkpoint = next::<Checkpoint>(&mut file)?.filter(|checkpoint| checkpoint.format == FORMAT);
+        Ok(checkpoint.map(|checkpoint| Self { checkpoint, file }))
     }
-    out
-}
 
-/// Puts the bytes in place of the old file, safe against a crash at any moment.
-pub fn replace(directory: &Path, bytes: &[u8]) -> io::Result<()> {
-    tidegate_durable::replace(&directory.join(NAME), bytes, tidegate_durable::Readers::Everybody)
-}
+    /// An error of the kind `InvalidData` says that the file does not verify.
+    pub(crate) fn rows(mut self) -> impl Iterator<Item = io::Result<Row>> {
+        let damaged = || io::Error::new(io::ErrorKind::InvalidData, "a file of usage totals is damaged");
+        (0..self.checkpoint.rows).map(move |_| next::<RollupRow>(&mut self.file)?.as_ref().map(Row::from).ok_or_else(damaged))
+    }
 
-/// Keeps a copy of the present file, from which the region's ledger is filled, also after a restart. Returns up to where in the journal the file
-/// counts, and its rows in an order that is always the same; `None` when there is no file that verifies.
-pub fn keep_for_region(directory: &Path) -> io::Result<Option<(Position, Vec<Row>)>> {
-    match std::fs::copy(directory.join(NAME), directory.join(KEPT)) {
-        Ok(_) => kept_for_region(directory),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(error),
+    /// Replaces a file, safe against a crash at any moment. `rows` is called twice, because their number comes first.
+    pub(crate) fn write(path: &Path, checkpoint: &Checkpoint, rows: impl Fn(WriteRow<'_>) -> io::Result<()>) -> io::Result<()> {
+        let mut count = 0;
+        rows(&mut |_| {
+            count += 1;
+            Ok(())
+        })?;
+
+        let replacement = Replacement::begin(path, Readers::Everybody)?;
+        let mut out = BufWriter::with_capacity(64 * 1024, replacement.file());
+        let mut bytes = Vec::new();
+        frame::append(&mut bytes, &Checkpoint { format: FORMAT, rows: count, ..checkpoint.clone() });
+        out.write_all(&bytes)?;
+        rows(&mut |row| {
+            bytes.clear();
+            frame::append(&mut bytes, &RollupRow::from(&row));
+            out.write_all(&bytes)
+        })?;
+        out.flush()?;
+        drop(out);
+        replacement.commit().map(drop)
     }
 }
 
-/// The same file again.
-pub fn kept_for_region(directory: &Path) -> io::Result<Option<(Position, Vec<Row>)>> {
-    let Some(kept) = read_file(&directory.join(KEPT))? else { return Ok(None) };
-    let mut rows: Vec<Row> = kept.rollups.rows().collect();
-    rows.sort_by(|a, b| (a.period, &a.facets).cmp(&(b.period, &b.facets)));
-    Ok(Some((kept.position, rows)))
+fn next<M: Message + Default>(file: &mut BufReader<File>) -> io::Result<Option<M>> {
+    Ok(match frame::read(file)? {
+        Frame::Whole { payload, .. } => M::decode(payload.as_slice()).ok(),
+        Frame::End | Frame::Torn => None,
+    })
 }
 
-/// Reads the file; `None` when there is none that verifies.
-pub fn read(directory: &Path) -> io::Result<Option<Checkpoint>> {
-    read_file(&directory.join(NAME))
-}
-
-fn read_file(path: &Path) -> io::Result<Option<Checkpoint>> {
-    let file = match File::open(path) {
-        Ok(file) => file,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(error),
-    };
-    let mut file = BufReader::with_capacity(64 * 1024, file);
-    let mut next = || -> io::Result<Option<Vec<u8>>> {
-        Ok(match frame::read(&mut file)? {
-            Frame::Whole { payload, .. } => Some(payload),
-            Frame::End | Frame::Torn => None,
-        })
-    };
-    let Some(head) = next()?.and_then(|payload| RollupHead::decode(payload.as_slice()).ok()) else { return Ok(None) };
-    if head.format != FORMAT {
-        return Ok(None);
-    }
-    let mut rollups = Rollups::default();
-    for _ in 0..head.rows {
-        let Some(row) = next()?.and_then(|payload| RollupRow::decode(payload.as_slice()).ok()) else { return Ok(None) };
-        rollups.merge(Row::from(&row));
-    }
-    let position = head.position.unwrap_or_default();
-    let mut delivered: HashMap<String, Delivered> = head.delivered.into_iter().map(|delivered| (delivered.id.clone(), delivered)).collect();
-    let open = head.open.into_iter().map(|begun| {
-        let delivered = delivered.remove(&begun.id);
-        (begun, delivered)
-    });
-    Ok(Some(Checkpoint {
-        position: Position { segment: position.segment, offset: position.offset },
-        rollups,
-        open: open.collect(),
-        holding: head.holding,
-        unsettled: head.unsettled,
-    }))
-}
-
-const NAME: &str = "sums.tgr";
-/// What the region's ledger is filled from.
-const KEPT: &str = "region.tgr";
 /// Grows when an older reader would misread the file.
 const FORMAT: u32 = 1;

@@ -11,7 +11,6 @@ use std::time::{Duration, Instant, SystemTime};
 use tidegate_ledger::JournalConfig;
 use tidegate_runtime::file_errors::{is_full, named};
 
-use crate::checkpoint;
 use crate::metrics::LedgerMetrics;
 use crate::progress::{Destination, Progress};
 use crate::segment::{self, Directory, HEAD, Position};
@@ -40,8 +39,11 @@ pub struct Disk {
 enum Job {
     Sync(File),
     /// First the journal that the totals refer to, then the totals.
-    Checkpoint(File, Vec<u8>),
+    Checkpoint(File, Save),
 }
+
+/// Writes the totals and their checkpoint.
+pub type Save = Box<dyn FnOnce() -> io::Result<()> + Send>;
 
 impl Disk {
     /// Begins the segment after the one in which the journal ends; on a full disk that segment is continued instead, once there is room. The thread
@@ -179,9 +181,9 @@ impl Disk {
     }
 
     /// Hands the totals over; false when the thread is busy with the last ones.
-    pub fn write_checkpoint(&mut self, bytes: Vec<u8>) -> bool {
+    pub fn write_checkpoint(&mut self, save: Save) -> bool {
         let Ok(file) = self.file.try_clone() else { return false };
-        self.jobs.try_send(Job::Checkpoint(file, bytes)).is_ok()
+        self.jobs.try_send(Job::Checkpoint(file, save)).is_ok()
     }
 
     fn rotate(&mut self) -> io::Result<()> {
@@ -246,7 +248,7 @@ fn work(directory: &Directory, jobs: &Receiver<Job>, metrics: &LedgerMetrics) {
         let timer = metrics.fsync.start_timer();
         let done = match job {
             Job::Sync(file) => file.sync_data(),
-            Job::Checkpoint(file, bytes) => file.sync_data().and_then(|()| checkpoint::replace(directory.path(), &bytes)),
+            Job::Checkpoint(file, save) => file.sync_data().and_then(|()| save()),
         };
         timer.observe_duration();
         if let Err(error) = done {

@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! entries > frames > segments on disk > files for a warehouse, objects in a bucket, the region's Redis, batches for control nodes
-//!                                     > checkpoints, so that a restart replays only seconds of journal
+//!                                     > the edge's own totals and checkpoints, so that a restart replays only seconds of journal
 //! ```
 //!
 //! The edge decides what is written and when. The calls block; the receivers have threads or tasks of their own.
@@ -24,4 +24,5 @@ pub mod recover;
 pub mod region;
 pub mod segment;
 pub mod tail;
+pub mod totals;
 pub mod usage;

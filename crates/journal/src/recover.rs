@@ -1,6 +1,6 @@
-//! Recovery at start-up: rebuilds the usage totals, and finds the requests that were open when the process exited.
+//! Recovery at start-up: finds the records after a checkpoint, and the requests that were open when the process exited.
 //!
-//! It reads the checkpoint and the journal after it. A torn write at the end of the newest segment is truncated and logged. Each open
+//! A torn write at the end of the newest segment is truncated and logged. Each open
 //! request becomes a record of an interrupted response, which is charged for the output noted as delivered, or is free if there was none.
 
 use std::collections::HashMap;
@@ -9,7 +9,7 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use tidegate_ledger::{ApiType, Charge, Ending, Generation, Itemization, Money, Rollups, Usage};
+use tidegate_ledger::{ApiType, Charge, Ending, Generation, Itemization, Money, Usage};
 use tidegate_proto::v1::journal_entry::Entry;
 use tidegate_proto::v1::{Begun, Delivered, GenerationRecord, Holding};
 
@@ -19,8 +19,6 @@ use crate::segment::{self, Item, Position, SegmentReader};
 /// What was found.
 #[derive(Debug, Default)]
 pub struct Recovered {
-    /// Everything that is in the journal, counted.
-    pub rollups: Rollups,
     /// Requests that had begun and not ended.
     pub open: Vec<(Begun, Option<Delivered>)>,
     /// What attempts of the open requests have reserved, by the request's id, in the order of the reservations.
@@ -45,19 +43,20 @@ struct Reading {
     unsettled: HashMap<String, GenerationRecord>,
 }
 
-/// Reads a directory.
-pub fn recover(directory: &Path) -> io::Result<Recovered> {
+/// Reads the journal after a checkpoint. `count` gets each record.
+pub fn recover(directory: &Path, checkpoint: Checkpoint, count: &mut dyn FnMut(&Generation)) -> io::Result<Recovered> {
     segment::remove_unbegun(directory)?;
     let numbers = segment::numbers(directory)?;
-    let Checkpoint { position, rollups, open, holding, unsettled } = checkpoint::read(directory)?.unwrap_or_default();
-    let mut found = Recovered { rollups, end: position, ..Recovered::default() };
+    let position = checkpoint::position_of(&checkpoint);
+    let Checkpoint { open, delivered, holding, unsettled, .. } = checkpoint;
+    let mut found = Recovered { end: position, ..Recovered::default() };
     let mut reading = Reading {
-        open: open.into_iter().map(|(begun, delivered)| (begun.id.clone(), (begun, delivered))).collect(),
+        open: open.into_iter().map(|begun| (begun.id.clone(), (begun, None))).collect(),
         holding: HashMap::new(),
         unsettled: unsettled.into_iter().map(|record| (record.id.clone(), record)).collect(),
     };
-    for held in holding {
-        reading.holding.entry(held.id.clone()).or_default().push(held);
+    for entry in delivered.into_iter().map(Entry::Delivered).chain(holding.into_iter().map(Entry::Holding)) {
+        found.take(entry, &mut reading, count);
     }
     let newest = numbers.last().copied();
     for number in numbers.into_iter().filter(|number| *number >= position.segment) {
@@ -72,7 +71,7 @@ pub fn recover(directory: &Path) -> io::Result<Recovered> {
         };
         let torn = loop {
             match reader.read_next()? {
-                Item::Entry(entry) => found.take(entry, &mut reading),
+                Item::Entry(entry) => found.take(entry, &mut reading, count),
                 Item::Foreign => found.foreign += 1,
                 Item::End => break false,
                 Item::Torn => break true,
@@ -95,7 +94,7 @@ pub fn recover(directory: &Path) -> io::Result<Recovered> {
 }
 
 impl Recovered {
-    fn take(&mut self, entry: Entry, reading: &mut Reading) {
+    fn take(&mut self, entry: Entry, reading: &mut Reading, count: &mut dyn FnMut(&Generation)) {
         match entry {
             Entry::Begun(begun) => {
                 reading.open.insert(begun.id.clone(), (begun, None));
@@ -114,7 +113,7 @@ impl Recovered {
                 reading.open.remove(&record.id);
                 reading.holding.remove(&record.id);
                 match Generation::try_from(record.clone()) {
-                    Ok(generation) => self.rollups.add(&generation),
+                    Ok(generation) => count(&generation),
                     Err(_) => self.foreign += 1,
                 }
                 if !(record.reservation.is_empty() && record.attempt_reservation.is_empty()) {

@@ -48,6 +48,6 @@ pub use price::{PriceOverride, PriceTable, UtcWindow};
 pub use retention_clock::RetentionClock;
 pub use rollup::{
     Addend, FIRST_TOKEN_BOUNDS_MS, Facet, Facets, Filter, Increments, ItemName, PROBES_KEY, Period, RESPONSE_CACHE, RecentTotals,
-    Retention, Rollups, Row, RunningTotals, UsageTotals, abandoned_key, is_own_key, shadow_key,
+    Retention, Row, RunningTotals, UsageTotals, abandoned_key, is_own_key, shadow_key,
 };
 pub use usage::{Metered, Usage};

@@ -9,11 +9,10 @@ mod items;
 mod running;
 mod totals;
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 pub use addend::Addend;
-use increments::DistinctNames;
 pub use increments::Increments;
 pub use items::ItemName;
 pub use running::{RecentTotals, RunningTotals};
@@ -112,6 +111,14 @@ impl Default for Retention {
     }
 }
 
+impl Retention {
+    /// What an edge and its Redis keep of this once control nodes have the history: the periods of open budgets.
+    #[must_use]
+    pub fn of_open_periods(self) -> Self {
+        Self { hours: self.hours.min(OPEN_DAYS * 24), days: self.days.min(OPEN_DAYS) }
+    }
+}
+
 /// One sum.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Row {
@@ -141,18 +148,6 @@ pub struct Filter {
     /// The first hour or day after the wanted ones; 0 means no end.
     pub until: u32,
 }
-
-/// All totals of one edge, or of one region.
-#[derive(Debug, Clone, Default)]
-pub struct Rollups {
-    hours: BTreeMap<u32, Bucket>,
-    days: BTreeMap<u32, Bucket>,
-    totals: Bucket,
-    apps: DistinctNames,
-}
-
-/// The map is searched for every record, by eight names. Clients can choose one of them, so it needs a hash of good quality.
-type Bucket = HashMap<Facets, UsageTotals, foldhash::quality::RandomState>;
 
 impl Facets {
     /// The names of one generation.
@@ -354,100 +349,6 @@ impl Filter {
     }
 }
 
-impl Rollups {
-    /// Adds a generation to its hour, its day and the total.
-    pub fn add<'a>(&mut self, one: impl Into<Addend<'a>>) {
-        let one = one.into();
-        self.put_all(Facets::of(one), one.created_ms, UsageTotals::of(one));
-    }
-
-    /// Adds the totals of several requests with the same names and in the same hour.
-    pub fn put_all(&mut self, mut facets: Facets, created_ms: u64, totals: UsageTotals) {
-        if !facets.app.is_empty() && !self.apps.admits(&facets.key, &facets.app, Period::day_of(created_ms)) {
-            facets.app = OTHER.into();
-        }
-        *self.totals.entry(facets.owner()).or_default() += totals;
-        let hour = Period::hour_of(created_ms).number();
-        let day = Period::day_of(created_ms).number();
-        put(self.hours.entry(hour).or_default(), facets.clone(), totals);
-        put(self.days.entry(day).or_default(), facets, totals);
-    }
-
-    /// Adds a sum that was read from a file or came from another edge.
-    pub fn merge(&mut self, row: Row) {
-        match row.period {
-            Period::Hour(hour) => put(self.hours.entry(hour).or_default(), row.facets, row.totals),
-            Period::Day(day) => put(self.days.entry(day).or_default(), row.facets, row.totals),
-            Period::Total => *self.totals.entry(row.facets).or_default() += row.totals,
-        }
-    }
-
-    /// Removes hourly and daily totals older than `kept` at `now_ms`, in milliseconds of Unix time. All-time totals are never removed.
-    pub fn expire(&mut self, kept: Retention, now_ms: u64) {
-        let hour = Period::hour_of(now_ms).number();
-        let day = Period::day_of(now_ms).number();
-        self.hours = self.hours.split_off(&hour.saturating_sub(kept.hours));
-        self.days = self.days.split_off(&day.saturating_sub(kept.days));
-        self.forget_client_names(MOST_ROWS_IN_ALL);
-    }
-
-    /// Groups the names that clients have chosen as `(other)`, in the oldest hours first and the newest day last, until `most` rows are left.
-    fn forget_client_names(&mut self, most: usize) {
-        let mut excess = self.len().saturating_sub(most);
-        let has_own_name = |facets: &Facets| *facets != facets.without_client_names();
-        for bucket in self.hours.values_mut().chain(self.days.values_mut()) {
-            if excess == 0 {
-                return;
-            }
-            if bucket.keys().any(has_own_name) {
-                let before = bucket.len();
-                std::mem::take(bucket).into_iter().for_each(|(facets, totals)| put(bucket, facets.without_client_names(), totals));
-                excess = excess.saturating_sub(before - bucket.len());
-            }
-        }
-    }
-
-    /// The start of the last hour in which [`Self::expire`] removes nothing, in milliseconds of Unix time. `None` if nothing can expire.
-    pub fn complete_until(&self, kept: Retention) -> Option<u64> {
-        let by_hours = self.hours.keys().next().map(|oldest| u64::from(*oldest) + u64::from(kept.hours));
-        let by_days = self.days.keys().next().map(|oldest| (u64::from(*oldest) + u64::from(kept.days)) * 24 + 23);
-        by_hours.into_iter().chain(by_days).min().map(|hour| hour * 3_600_000)
-    }
-
-    /// Every sum.
-    pub fn rows(&self) -> impl Iterator<Item = Row> + '_ {
-        let row = |period, (facets, totals): (&Facets, &UsageTotals)| Row { period, facets: facets.clone(), totals: *totals };
-        let hours = self.hours.iter().flat_map(move |(hour, bucket)| bucket.iter().map(move |entry| row(Period::Hour(*hour), entry)));
-        let days = self.days.iter().flat_map(move |(day, bucket)| bucket.iter().map(move |entry| row(Period::Day(*day), entry)));
-        hours.chain(days).chain(self.totals.iter().map(move |entry| row(Period::Total, entry)))
-    }
-
-    /// Daily totals that match the filter, in no particular order.
-    pub fn days(&self, filter: &Filter) -> Vec<Row> {
-        wanted(&self.days, filter, Period::Day)
-    }
-
-    /// Hourly totals that match the filter, in no particular order.
-    pub fn hours(&self, filter: &Filter) -> Vec<Row> {
-        wanted(&self.hours, filter, Period::Hour)
-    }
-
-    /// The sum since the beginning over all owners that match the filter.
-    pub fn total(&self, filter: &Filter) -> UsageTotals {
-        sum(self.totals.iter().filter(|(facets, _)| filter.wants_facets(facets)).map(|(_, totals)| *totals))
-    }
-
-    /// Number of totals.
-    pub fn len(&self) -> usize {
-        self.hours.values().chain(self.days.values()).map(HashMap::len).sum::<usize>() + self.totals.len()
-    }
-
-    /// Whether nothing was counted.
-    pub fn is_empty(&self) -> bool {
-        self.totals.is_empty()
-    }
-}
-
 impl Row {
     /// Adds up rows that have the same period and the same names in `by`; sorted by period, then by names.
     pub fn grouped(rows: impl IntoIterator<Item = Row>, by: &[Facet]) -> Vec<Row> {
@@ -471,32 +372,10 @@ fn sum(all: impl Iterator<Item = UsageTotals>) -> UsageTotals {
     })
 }
 
-fn put(bucket: &mut Bucket, mut facets: Facets, totals: UsageTotals) {
-    if bucket.len() >= MOST_ROWS && !bucket.contains_key(&facets) {
-        facets = facets.without_client_names();
-    }
-    *bucket.entry(facets).or_default() += totals;
-}
-
-fn wanted(buckets: &BTreeMap<u32, Bucket>, filter: &Filter, period: fn(u32) -> Period) -> Vec<Row> {
-    let until = if filter.until == 0 { u32::MAX } else { filter.until };
-    if filter.from >= until {
-        return Vec::new();
-    }
-    let within = buckets.range(filter.from..until);
-    let of = |(number, bucket): (&u32, &Bucket)| -> Vec<Row> {
-        let matching = bucket.iter().filter(|(facets, _)| filter.wants_facets(facets));
-        matching.map(|(facets, totals)| Row { period: period(*number), facets: facets.clone(), totals: *totals }).collect()
-    };
-    within.flat_map(of).collect()
-}
-
+/// A month in any time zone.
+const OPEN_DAYS: u32 = 33;
 const HOUR_MS: u64 = 3_600_000;
 const DAY_MS: u64 = 24 * HOUR_MS;
-/// Number of rows in one period from which new applications are no longer counted separately, because clients choose their names. About 30 MB.
-const MOST_ROWS: usize = 100_000;
-/// Of all periods together. Beyond it, only rows with names that the operator has chosen are kept.
-const MOST_ROWS_IN_ALL: usize = 200_000;
 /// The key under which the gateway's own paid probes are counted.
 pub const PROBES_KEY: &str = "(probes)";
 /// Whether the gateway's own requests are counted under this key: its probes, shadow traffic, or attempts that it has abandoned.

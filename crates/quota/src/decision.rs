@@ -175,6 +175,12 @@ impl Rejection {
         Self { bucket: Some(Arc::clone(bucket)), ..Self::of_kind(kind, mode) }
     }
 
+    /// The counter of this budget does not know what was spent, and the request may not pass uncounted.
+    pub fn spend_unknown(bucket: &Arc<Bucket>) -> Self {
+        let kind = RejectionKind::Unavailable(Missing::Spend);
+        Self { kind, retry_after: Some(Duration::from_secs(1)), ..Self::by(bucket, Mode::Exact) }
+    }
+
     pub(crate) fn of_kind(kind: RejectionKind, mode: Mode) -> Self {
         Self {
             kind,

@@ -222,6 +222,9 @@ pub(crate) struct EdgeArgs {
     /// Control nodes to use instead of `control.endpoints`. They supply providers, models, endpoints and keys.
     #[arg(long, value_name = "URL", value_delimiter = ',')]
     pub(crate) control: Vec<String>,
+    /// Write the usage totals of a stopped standalone edge in the format of 0.6.0, and exit.
+    #[arg(long)]
+    pub(crate) prepare_rollback: bool,
 }
 
 /// `tidegate check`.

@@ -1,12 +1,15 @@
 //! `GET /admin/v1/usage`.
 
+mod page;
+
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
-use tidegate_ledger::{FIRST_TOKEN_BOUNDS_MS, Facet, Filter, Period, Row, UnixMillis, UsageTotals};
+use tidegate_ledger::{Facet, Filter, Period, UnixMillis, UsageTotals};
+
+pub use page::{UsagePage, UsagePaging};
 
 /// Which usage totals to report.
 #[derive(Debug, Clone, Deserialize)]
@@ -22,6 +25,8 @@ pub struct UsageQuery {
     pub filter: Filter,
     /// Whose usage counts.
     pub scope: UsageScope,
+    /// Which rows of the report are wanted.
+    pub paging: UsagePaging,
 }
 
 /// The time that a row covers.
@@ -73,6 +78,10 @@ struct UsageParameters {
     from: String,
     /// The first hour or day that is not included.
     until: String,
+    /// Returns the report in pages of at most this many rows, from 1 to 10,000. Without it, a control node returns up to 100,000 rows.
+    limit: String,
+    /// `next_cursor` of the previous page.
+    cursor: String,
 }
 
 impl JsonSchema for UsageQuery {
@@ -122,7 +131,8 @@ impl TryFrom<UsageParameters> for UsageQuery {
             from: number("from", parameters.from)?,
             until: number("until", parameters.until)?,
         };
-        let query = UsageQuery { by, by_person, period, filter, scope };
+        let paging = UsagePaging::parse(&parameters.limit, &parameters.cursor)?;
+        let query = UsageQuery { by, by_person, period, filter, scope, paging };
         let is_detail = |facet: &Facet| matches!(facet, Facet::Model | Facet::Provider | Facet::Endpoint | Facet::App | Facet::Tags);
         if query.is_of_end_users() && (period == UsagePeriod::Hour || query.by.iter().any(is_detail)) {
             return Err("totals of end users are per day, and by `user`, `key`, `organisation`, `workspace` and `region` only".to_owned());
@@ -167,15 +177,6 @@ impl Spender {
     }
 }
 
-/// What the ids in stored rows stand for.
-#[derive(Debug, Default)]
-pub struct UsageNames {
-    /// The names of keys.
-    pub keys: BTreeMap<String, String>,
-    /// The people of personal keys and tokens.
-    pub people: BTreeMap<String, Spender>,
-}
-
 /// Usage totals. `scope` says whose they are, so that a caller does not count a region twice.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
@@ -186,7 +187,11 @@ pub struct UsageReport {
     pub region: String,
     pub scope: UsageScope,
     pub rows: Vec<UsageRow>,
+    /// The sum of `rows`.
     pub total: Totals,
+    /// Pass it as `cursor` for the next page. Absent on the last one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub next_cursor: Option<String>,
     /// The upper bounds of the buckets of `first_token`, inclusive. The last bucket has none.
     pub first_token_bounds_ms: Vec<u64>,
     /// For the mesh: how far each region has reported.
@@ -195,6 +200,9 @@ pub struct UsageReport {
     /// For the mesh: the start of the oldest hour or day that is still stored, in RFC 3339.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub kept_since: Option<String>,
+    /// The report may lack usage from before this time, in RFC 3339, because it was deleted. Absent if the report is whole.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub deleted_before: Option<String>,
 }
 
 /// How far the edges of a region have reported their usage.
@@ -270,51 +278,10 @@ impl UsageRow {
 }
 
 impl UsageReport {
-    /// Groups the ledger's rows as the query says. `scope` says whose rows they are.
-    pub fn new(query: &UsageQuery, region: &str, scope: UsageScope, mut rows: Vec<Row>, names: &UsageNames) -> Self {
-        if query.period == UsagePeriod::All {
-            rows.iter_mut().for_each(|row| row.period = Period::Total);
-        }
-        // A row's key gives way to its person where keys are not asked for, and where it would tell an erased name.
-        let is_by_key = query.by.contains(&Facet::Key);
-        for row in &mut rows {
-            match names.people.get(&*row.facets.key) {
-                Some(person) if !is_by_key || (person.is_erased() && Spender::of_token(&row.facets.key).is_some()) => {
-                    row.facets.key = person.id.as_str().into();
-                }
-                None if !is_by_key => row.facets.key = Default::default(),
-                Some(_) | None => {}
-            }
-        }
-        let by_id: BTreeMap<&str, &Spender> = names.people.values().map(|person| (&*person.id, person)).collect();
-        let rows = Row::grouped(rows, &query.with_keys().by);
-        let is_used = |row: &&Row| UsageTotals { unavailable: 0, ..row.totals } != UsageTotals::default();
-        let shown = rows.iter().filter(is_used).map(|row| {
-            let mut group = Map::new();
-            for facet in &query.by {
-                let value = row.facets.get(*facet).as_ref();
-                let shown = if *facet == Facet::Tags { value.replace(';', ",").trim_start_matches(',').into() } else { value.into() };
-                group.insert(facet.as_str().to_owned(), shown);
-                if *facet == Facet::Key {
-                    group.insert("key_name".to_owned(), names.keys.get(value).map_or(value, String::as_str).into());
-                }
-            }
-            if query.by_person {
-                let person = names.people.get(&*row.facets.key).or_else(|| by_id.get(&*row.facets.key).copied());
-                let Spender { id, name } = person.cloned().unwrap_or_default();
-                group.extend([("person".to_owned(), id.into()), ("person_name".to_owned(), name.into())]);
-            }
-            UsageRow { period: (row.period != Period::Total).then(|| start_of(row.period)), group, totals: (&row.totals).into() }
-        });
-        UsageReport {
-            region: region.to_owned(),
-            scope,
-            rows: shown.collect(),
-            total: (&Row::sum(&rows)).into(),
-            first_token_bounds_ms: FIRST_TOKEN_BOUNDS_MS.to_vec(),
-            regions: None,
-            kept_since: None,
-        }
+    /// Says that usage from before this period may be missing.
+    #[must_use]
+    pub fn with_deleted(self, before: Option<Period>) -> Self {
+        Self { deleted_before: before.map(start_of), ..self }
     }
 
     /// Says how complete a report for the mesh is.

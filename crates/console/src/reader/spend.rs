@@ -41,7 +41,8 @@ impl Reader<'_> {
     /// The rows of one day by any facets, past the cache and without the demo's history.
     pub(crate) async fn rows_of_day(&self, day: u32, by: Vec<Facet>) -> Result<Vec<Row>> {
         let filter = Filter { from: day, until: day + 1, ..self.scope.usage_filter() };
-        let query = UsageQuery { by, by_person: false, period: UsagePeriod::Day, filter, scope: UsageScope::Region };
+        let query =
+            UsageQuery { by, by_person: false, period: UsagePeriod::Day, filter, scope: UsageScope::Region, paging: Default::default() };
         let mut rows = self.data.source.usage(&query).await?;
         if !self.knows_names() {
             let hidden_keys = self.hidden_keys(rows.iter().map(|row| &*row.facets.key));

@@ -10,6 +10,7 @@ use serde_json::Value;
 use tidegate_admin::api::requests::NewCreditEntry;
 use tidegate_admin::api::{CreditBalance, CreditEntryAdded, CreditEntryList, CreditEntryView, CreditStatement};
 use tidegate_admin::{AdminError, Json, Query, Result};
+use tidegate_history::totals::{Question, Series};
 use tidegate_ledger::{Facet, Filter, Money, Period, Row, UnixMillis, UsageTotals};
 use tidegate_proto::Kind;
 use tidegate_proto::v1::{CreditEntry, TopUp, command};
@@ -18,7 +19,6 @@ use super::Admin;
 use super::request::{Consistency, Write};
 use super::validation::Secrets;
 use crate::log::state::{Id, State, usd};
-use crate::usage::{Question, Series};
 
 pub(super) async fn add(admin: Admin, Write(context, body): Write<NewCreditEntry>) -> Result<Json<CreditEntryAdded>> {
     let NewCreditEntry { organisation, id, amount_usd, note, .. } = body;
@@ -146,11 +146,11 @@ async fn usage(admin: &Admin, organisation: Option<String>, span: &Range<u64>, n
         let filter = Filter { organisation: organisation.clone(), from, until, ..Filter::default() };
         Question { series, filter, by: vec![Facet::Organisation], by_period: false }
     });
-    let read =
-        super::usage::store(admin)?.report(move |store| Ok((store.kept_since(Series::Days)?, store.query(&questions, &[], now_ms)?.0)));
-    let (kept_since, results) = read.await?;
-    if kept_since.number() > start {
-        let message = format!("daily usage is kept only since {}: choose a later month", UnixMillis(kept_since.begins_ms()).date());
+    let read = super::usage::store(admin)?
+        .report(move |store| Ok((store.totals()?.deleted_before(&questions[1], now_ms)?, store.query(&questions, &[], now_ms)?.0)));
+    let (deleted_before, results) = read.await?;
+    if let Some(first) = deleted_before {
+        let message = format!("the usage before {} was deleted: choose a later month", UnixMillis(first.begins_ms()).date());
         return Err(AdminError::new(StatusCode::UNPROCESSABLE_ENTITY, "too_old", message));
     }
     let named = |row: &Row| (row.facets.organisation.to_string(), row.totals);

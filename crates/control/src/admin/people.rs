@@ -5,6 +5,7 @@ pub(super) mod grants;
 mod token_holders;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
 
 use http::StatusCode;
 use prost::Message;
@@ -174,14 +175,25 @@ pub(super) async fn erase(
     Ok(Json(PersonErased { written: (&applied).into(), records, keys }))
 }
 
+/// The directory of one revision.
+pub(super) type LastDirectory = parking_lot::Mutex<Option<(u64, Arc<Directory>)>>;
+
 impl Admin {
     /// The people of the personal keys and tokens among these ids of usage.
     pub fn people_of(&self, ids: &BTreeSet<String>) -> BTreeMap<String, Spender> {
         if ids.iter().all(String::is_empty) {
             return BTreeMap::new();
         }
-        let directory = Directory::of(&self.parts.published.load());
+        let directory = self.directory();
         ids.iter().filter_map(|id| Some((id.clone(), directory.spender(id)?))).collect()
+    }
+
+    /// Making one reads every person, so it is kept until a resource changes.
+    pub(super) fn directory(&self) -> Arc<Directory> {
+        let state = self.parts.published.load();
+        let mut last = self.last_directory.lock();
+        let current = last.take().filter(|(revision, _)| *revision == state.revision());
+        Arc::clone(&last.insert(current.unwrap_or_else(|| (state.revision(), Arc::new(Directory::of(&state))))).1)
     }
 
     /// The one person that the text names. See [`PersonPath`].

@@ -12,6 +12,7 @@ use prometheus::Registry;
 use thiserror::Error;
 use tidegate_consensus::{MemberStatus, Room};
 use tidegate_ledger::{Retention, RetentionClock};
+use tidegate_proto::FeatureLevel;
 use tidegate_proto::v1::{UsageBatch, UsageErasure, UsageLogPosition, UsageRows};
 use tidegate_runtime::{Clock, Shutdown};
 use tokio::sync::{Notify, Semaphore, oneshot, watch};
@@ -250,6 +251,9 @@ impl MeshUsage {
         work: impl FnOnce(&Store) -> io::Result<T> + Send + 'static,
     ) -> Result<T, UsageError> {
         self.require_state()?;
+        if self.0.parts.published.load().feature_level() >= FeatureLevel::V8 {
+            self.0.store.finalize();
+        }
         let inner = Arc::clone(&self.0);
         Ok(tidegate_runtime::spawn_blocking(move || work(&inner.store)).await.map_err(io::Error::other)??)
     }
@@ -314,7 +318,7 @@ impl MeshUsage {
             let round = move |store: &Store| {
                 let mut clock = match retention_clock {
                     Some(clock) => clock,
-                    None => RetentionClock::new(store.maintained_ms(retention)?.map_or(now_ms, |at| at.min(now_ms)), monotonic_ms),
+                    None => RetentionClock::new(store.totals()?.retained_ms(retention).map_or(now_ms, |at| at.min(now_ms)), monotonic_ms),
                 };
                 let upkeep = Upkeep { max_bytes, retention, now_ms: clock.now(now_ms, monotonic_ms), copied };
                 Ok((store.maintain(&upkeep)?, store.size()?, store.edges()?, clock))

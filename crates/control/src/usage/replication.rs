@@ -4,6 +4,7 @@
 //! that node what is on a second disk, so that the edge can be acknowledged.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::io::BufReader;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,6 +12,7 @@ use parking_lot::Mutex;
 use tidegate_proto::v1::usage_store_client::UsageStoreClient;
 use tidegate_proto::v1::{UsageEmpty, UsageFetch, UsageLogPosition, UsageSequences, UsageSource, UsageTailRequest};
 use tidegate_runtime::Shutdown;
+use tokio::io::{AsyncSeekExt, AsyncWriteExt};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep, timeout};
 use tonic::Status;
@@ -139,11 +141,16 @@ impl Peer {
         }
         tracing::info!(address = %self.address, "copying the usage store of another control node");
         let mut chunks = timeout(COPY_TIMEOUT, client.copy(UsageEmpty {})).await.map_err(late)??.into_inner();
-        let mut dump = Vec::new();
+        let path = self.usage.0.parts.directory.join(DOWNLOAD);
+        let mut file = tokio::fs::File::options().read(true).write(true).create(true).truncate(true).open(&path).await?;
+        // Without a name, it takes no room once it is closed.
+        tokio::fs::remove_file(&path).await?;
         while let Some(chunk) = in_time(chunks.message()).await? {
-            dump.extend_from_slice(&chunk.data);
+            file.write_all(&chunk.data).await?;
         }
-        self.usage.blocking(move |store| store.replace(&dump)).await?;
+        file.rewind().await?;
+        let mut dump = BufReader::new(file.into_std().await);
+        self.usage.blocking(move |store| store.replace(&mut dump)).await?;
         self.usage.0.commits.send_replace(());
         Ok(())
     }
@@ -173,5 +180,6 @@ const LOOK_EVERY: Duration = Duration::from_millis(250);
 const STEP_PAUSE: Duration = Duration::from_millis(20);
 const RETRY_AFTER: Duration = Duration::from_millis(500);
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
-/// The peer reads its whole store before it responds.
+const DOWNLOAD: &str = "incoming.dump";
+/// A peer of 0.6.0 reads its whole store before it responds.
 const COPY_TIMEOUT: Duration = Duration::from_secs(600);

@@ -1,19 +1,21 @@
 //! The usage gRPC service, for edges and other control nodes.
 
+use std::io;
 use std::time::Duration;
 
 use bytes::Bytes;
-use tidegate_ledger::Facet;
+use tidegate_history::totals::Question;
 use tidegate_proto::v1::usage_store_server::{UsageStore, UsageStoreServer};
 use tidegate_proto::v1::{
-    AlertClaim, AlertClaimed, RollupPeriod, RollupRow, UsageBatch, UsageBatches, UsageChunk, UsageEmpty, UsageFetch, UsageFound,
-    UsageLookup, UsageQuestion, UsageResult, UsageRows, UsageSources, UsageSourcesRequest, UsageTail, UsageTailRequest, UsageUpload,
+    AlertClaim, AlertClaimed, RollupRow, UsageBatch, UsageBatches, UsageChunk, UsageEmpty, UsageFetch, UsageFound, UsageLookup,
+    UsageResult, UsageRows, UsageSources, UsageSourcesRequest, UsageTail, UsageTailRequest, UsageUpload,
 };
 use tidegate_runtime::mesh::{MeshName, Peer, Role};
+use tokio::sync::mpsc;
+use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
 use super::node::{MeshUsage, UsageError};
-use super::store::{Question, Series};
 use super::{alert_claim, progress};
 use crate::sync::publisher::stands_for;
 
@@ -35,7 +37,7 @@ impl MeshUsage {
 
 #[tonic::async_trait]
 impl UsageStore for MeshUsage {
-    type CopyStream = tokio_stream::Iter<std::vec::IntoIter<Result<UsageChunk, Status>>>;
+    type CopyStream = ReceiverStream<Result<UsageChunk, Status>>;
 
     async fn report(&self, request: Request<UsageUpload>) -> Result<Response<UsageEmpty>, Status> {
         let certificate = admit(&request, Role::Edge)?.cloned();
@@ -76,7 +78,7 @@ impl UsageStore for MeshUsage {
         self.require_cluster(&cluster_id)?;
         let _turn = self.0.lookups.acquire().await;
         self.require_current().await?;
-        let questions: Vec<_> = questions.iter().map(question).collect();
+        let questions: Vec<_> = questions.iter().map(Question::from).collect();
         let now_ms = self.0.parts.clock.unix_millis();
         let found = self.blocking(move |store| {
             let (rows_by_question, included) = store.query(&questions, &source, now_ms)?;
@@ -128,9 +130,16 @@ impl UsageStore for MeshUsage {
 
     async fn copy(&self, request: Request<UsageEmpty>) -> Result<Response<Self::CopyStream>, Status> {
         admit(&request, Role::Control)?;
-        let dump = Bytes::from(self.blocking(|store| store.dump()).await?);
-        let chunks: Vec<_> = dump.chunks(CHUNK_BYTES).map(|chunk| Ok(UsageChunk { data: dump.slice_ref(chunk) })).collect();
-        Ok(Response::new(tokio_stream::iter(chunks)))
+        let (sender, chunks) = mpsc::channel(CHUNKS_AHEAD);
+        let mut out = io::BufWriter::with_capacity(CHUNK_BYTES, ChunkWriter(sender.clone()));
+        let usage = self.clone();
+        // It ends with the dump, or when the caller leaves.
+        tokio::spawn(async move {
+            if let Err(error) = usage.blocking(move |store| store.dump_to(&mut out)).await {
+                let _ = sender.send(Err(error.into())).await;
+            }
+        });
+        Ok(Response::new(ReceiverStream::new(chunks)))
     }
 }
 
@@ -148,14 +157,20 @@ fn is_usage(batch: &UsageBatch) -> bool {
         && UsageRows::unpack(&batch.rows).is_ok_and(|rows| rows.erasures.is_empty() && rows.revoked_keys.is_empty())
 }
 
-fn question(asked: &UsageQuestion) -> Question {
-    let series = match asked.period() {
-        RollupPeriod::Hour => Series::Hours,
-        RollupPeriod::Day if asked.user.is_some() => Series::Users,
-        RollupPeriod::Day => Series::Days,
-        RollupPeriod::Total => Series::Lifetime,
-    };
-    Question { series, filter: asked.filter(), by: asked.by.iter().filter_map(|name| Facet::parse(name)).collect(), by_period: true }
+/// Sends what is written to it as chunks of a response.
+struct ChunkWriter(mpsc::Sender<Result<UsageChunk, Status>>);
+
+impl io::Write for ChunkWriter {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let data = Bytes::copy_from_slice(&bytes[..bytes.len().min(CHUNK_BYTES)]);
+        let written = data.len();
+        self.0.blocking_send(Ok(UsageChunk { data })).map_err(|_| io::ErrorKind::BrokenPipe)?;
+        Ok(written)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
 }
 
 impl From<UsageError> for Status {
@@ -170,4 +185,5 @@ pub(super) const LARGEST_MESSAGE: usize = 64 << 20;
 const LARGEST_UPLOAD: usize = 8 << 20;
 const SOURCE_BYTES: usize = 16;
 const CHUNK_BYTES: usize = 256 << 10;
+const CHUNKS_AHEAD: usize = 16;
 const TAIL_WAIT: Duration = Duration::from_secs(2);

@@ -13,7 +13,7 @@ pub(super) async fn is_only_reserved(shared: &Shared, principal: &Principal, buc
     let state = shared.state.load_full();
     let now = shared.clock.unix_micros();
     let spent = Spent {
-        own: &shared.spend.ledger.shared_totals(),
+        own: shared.spend.ledger.totals(),
         region: shared.spend.totals.region(),
         retention: shared.config.ledger.retention(),
         state: &state,

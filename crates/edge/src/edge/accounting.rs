@@ -56,6 +56,9 @@ impl Accounting {
         let options = GateOptions { slices: remote, least_edges: config.quota.edges };
         let (gate, gate_worker) = Gate::new(store, Arc::new(SystemClock), options, registry)?;
         let quotas = Arc::new(Quotas::new(Arc::clone(&gate), remote, QuotaMetrics::register(registry)?));
+        if link.is_some() && !remote {
+            quotas.earlier_spend.begin_reading();
+        }
         let ledger_metrics = LedgerMetrics::register(registry)?;
         let reporting = link.map(|link| reporting(config, &link.edge));
         let mesh_totals = reporting.as_ref().map(|reporting| MeshTotals::new(Arc::clone(&reporting.unsent)));
@@ -85,7 +88,7 @@ impl Accounting {
                 settling.spawn("settle-unfinished", settle_unfinished(Arc::clone(&gate), left));
             }
         }
-        let totals = totals_source(config, &ledger, &passing_on)?;
+        let totals = totals_source(config, &ledger, &passing_on, clock)?;
         Ok(Self { quotas, ledger, totals, mesh_totals, writers: Writers { settling, passing_on, directory }, gate })
     }
 
@@ -93,7 +96,7 @@ impl Accounting {
     pub(super) async fn restore_budgets(&self, config: &EdgeConfig, state: &RoutingState, keys: &Keys, clock: Clock) {
         let probing = probing::payer(state.snapshot.settings(), &config.quota);
         let spent = Spent {
-            own: &self.ledger.shared_totals(),
+            own: self.ledger.totals(),
             region: self.totals.region(),
             retention: config.ledger.retention(),
             state,
@@ -102,17 +105,17 @@ impl Accounting {
             bound: Bound::Upper,
         };
         let now = clock.unix_micros();
-        quota::restore(self.gate.store().as_ref(), quota::budgets(keys, &spent, &Default::default(), now).0, &spent, now).await;
+        quota::restore(self.gate.store().as_ref(), &quota::budgets(keys.iter(), &spent, &mut Default::default(), now), &spent, now).await;
     }
 }
 
 /// Where usage totals are read. With Redis, this starts the export of the journal to the region's ledger.
-fn totals_source(config: &EdgeConfig, ledger: &Arc<Ledger>, passing_on: &Tasks) -> Result<TotalsSource, StartError> {
-    let StoreConfig::Redis(options) = &config.quota.store else { return Ok(TotalsSource::Local(Arc::clone(ledger))) };
+fn totals_source(config: &EdgeConfig, ledger: &Arc<Ledger>, passing_on: &Tasks, clock: Clock) -> Result<TotalsSource, StartError> {
+    let StoreConfig::Redis(options) = &config.quota.store else { return Ok(TotalsSource::Local(Arc::clone(ledger.totals()), clock)) };
     let region = Arc::new(RegionLedger::new(options, &config.region)?);
     let Some(export) = ledger.region_export(Arc::clone(&region), &config.ledger, config.generations_ttl)? else {
         tracing::warn!("`ledger.directory` is not set, so this edge's usage is not exported to the regional ledger");
-        return Ok(TotalsSource::Local(Arc::clone(ledger)));
+        return Ok(TotalsSource::Local(Arc::clone(ledger.totals()), clock));
     };
     // Ends with the edge, after the journal's end was passed on.
     passing_on.spawn("region-ledger", export.run(passing_on.shutdown().clone()));

@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::{Method, StatusCode};
 use serde_json::{Value, json};
+use tidegate_history::totals::{Question, Series};
 use tidegate_http::Head;
 use tidegate_ledger::{Ending, Filter, Money};
 use tidegate_quota::{Dimension, Limit, Scope};
@@ -109,7 +110,8 @@ async fn a_request_that_a_phase_responds_to_gets_a_record() {
 
     // The shutdown flushes the ledger and the access log.
     fixture.edge.shutdown().await;
-    let totals = shared.spend.ledger.rollups().total(&Filter::default());
+    let all = Question { series: Series::Lifetime, filter: Filter::default(), by: Vec::new(), by_period: false };
+    let totals = shared.spend.ledger.totals().query(&all, 0).unwrap()[0].totals;
     assert_eq!((totals.requests, totals.failed, totals.cache_savings), (1, 0, Money::from_picodollars(7)));
     let line: Value = tidegate_json::from_slice(&std::fs::read(fixture.folder.path().join("access.log")).unwrap()).unwrap();
     assert_eq!(json!([line["id"], line["key"], line["status"], line["attempts"]]), json!([&*id, "tester", 200, 0]));

@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tidegate_http::Fields;
@@ -67,11 +68,11 @@ pub(crate) async fn own_account(
 /// Raises the account's budgets to what the ledger says. What cannot be read now is left to the task that restores all budgets.
 async fn restore_spend(shared: &Shared, state: &RoutingState, principal: &Principal, account: &Account) {
     let mut due = Budgets::default();
-    let own = shared.spend.ledger.shared_totals();
+    let own = shared.spend.ledger.totals();
     let retention = shared.config.ledger.retention();
     let now = shared.clock.unix_micros();
     let spent =
-        Spent { own: &own, region: shared.spend.totals.region(), retention, state, probing: None, users: Vec::new(), bound: Bound::Upper };
+        Spent { own, region: shared.spend.totals.region(), retention, state, probing: None, users: Vec::new(), bound: Bound::Upper };
     due.add(principal.counted_as(), account, &spent, now, &mut |_, period| Some(period.start));
     let mut is_complete = true;
     if let Some(totals) = shared.stored_totals() {
@@ -82,8 +83,9 @@ async fn restore_spend(shared: &Shared, state: &RoutingState, principal: &Princi
             due.remove_prepaid();
         }
     }
-    let failed = tokio::time::timeout(TIMEOUT, restore(shared.spend.quotas.gate().store().as_ref(), due, &spent, now)).await;
+    let failed = tokio::time::timeout(TIMEOUT, restore(shared.spend.quotas.gate().store().as_ref(), &due, &spent, now)).await;
     if !is_complete || !failed.is_ok_and(|failed| failed.is_empty()) {
+        shared.spend.quotas.has_unrestored_users.store(true, Ordering::Relaxed);
         shared.spend.limits_changed.notify_one();
     }
 }

@@ -19,16 +19,17 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tidegate_journal::entry::Record;
 use tidegate_journal::files::{self, Purpose};
 use tidegate_journal::metrics::{Dropped, LedgerMetrics};
 use tidegate_journal::progress::{Destination, Progress};
 use tidegate_journal::region::{Export, RegionLedger};
 use tidegate_journal::segment::{self, Directory};
+use tidegate_journal::totals::OwnTotals;
 use tidegate_journal::usage::{Collector, Start, Unsent};
 use tidegate_journal::{objects, recover};
-use tidegate_ledger::{Facets, Generation, Rollups, RunningTotals, UsageTotals};
+use tidegate_ledger::{Facets, Generation, Period, Row, UsageTotals};
 use tidegate_proto::v1::{self, GenerationRecord};
 use tidegate_quota::{Gate, Reservation, Settlement};
 use tidegate_runtime::file_errors;
@@ -46,7 +47,7 @@ use writer::{Results, Writer};
 /// Where requests leave their notes.
 pub(crate) struct Ledger {
     batches: Arc<Batches>,
-    totals: Arc<Mutex<RunningTotals>>,
+    totals: Arc<OwnTotals>,
     metrics: LedgerMetrics,
     progress: Arc<Progress>,
     clock: Clock,
@@ -128,14 +129,14 @@ impl Ledger {
             Some(path) => file_errors::named(segment::WHAT, path, &error),
             None => error,
         };
-        let mut recovered = match &directory {
-            Some(directory) => recover::recover(directory.path()).map_err(named)?,
-            None => recover::Recovered::default(),
+        let (totals, mut recovered) = match &directory {
+            Some(directory) => OwnTotals::open(directory.path(), config.retention()).map_err(named)?,
+            None => (OwnTotals::in_memory(config.retention())?, recover::Recovered::default()),
         };
         report(&recovered, directory.as_ref().map(|directory| directory.path()));
-        let totals = Arc::new(Mutex::new(RunningTotals::new(std::mem::take(&mut recovered.rollups))));
+        let totals = Arc::new(totals);
         let mut threads = Vec::new();
-        let results = Results { running: Arc::clone(&totals), progress: Arc::clone(&progress), unsent: unsent.clone() };
+        let results = Results { totals: Arc::clone(&totals), progress: Arc::clone(&progress), unsent: unsent.clone() };
         let mut writer = Writer::new(config, clock, Arc::clone(&batches), results, metrics.clone(), Arc::clone(&gate));
         let mut unfinished = Unfinished { open: Vec::new(), unsettled: std::mem::take(&mut recovered.unsettled) };
         if let Some(directory) = directory {
@@ -151,8 +152,11 @@ impl Ledger {
             }
         }
         if let Some(Reporting { unsent, start, region, edge }) = reporting {
-            threads
-                .push(Collector { unsent, start, region, edge, progress: Arc::clone(&progress), metrics: metrics.clone(), clock }.spawn()?);
+            let totals = Arc::clone(&totals);
+            threads.push(
+                Collector { unsent, totals, start, region, edge, progress: Arc::clone(&progress), metrics: metrics.clone(), clock }
+                    .spawn()?,
+            );
         }
         threads.push(std::thread::Builder::new().name("ledger".to_owned()).spawn(move || writer.run())?);
         Ok((Self { batches, totals, metrics, progress, clock, gate, unsent, threads: Mutex::new(threads) }, unfinished))
@@ -185,7 +189,7 @@ impl Ledger {
         let totals = UsageTotals { unavailable, ..UsageTotals::default() };
         let now_ms = self.clock.unix_millis();
         self.unsent.iter().for_each(|unsent| unsent.add_counts(facets.clone(), now_ms, totals));
-        self.rollups().put_all(facets, now_ms, totals);
+        self.totals.add_row(Row { period: Period::hour_of(now_ms), facets, totals });
     }
 
     fn count_lost(&self, noted: bool) {
@@ -195,13 +199,8 @@ impl Ledger {
     }
 
     /// The totals of this edge.
-    pub(crate) fn rollups(&self) -> MappedMutexGuard<'_, Rollups> {
-        MutexGuard::map(self.totals.lock(), RunningTotals::rollups)
-    }
-
-    /// The totals of this edge, to be shared.
-    pub(crate) fn shared_totals(&self) -> Arc<Mutex<RunningTotals>> {
-        Arc::clone(&self.totals)
+    pub(crate) fn totals(&self) -> &Arc<OwnTotals> {
+        &self.totals
     }
 
     /// What passes the journal on to the region; `None` without a journal.
@@ -218,7 +217,7 @@ impl Ledger {
             clock: self.clock,
             gate: Arc::clone(&self.gate),
             unsent: self.unsent.clone(),
-            is_new: self.rollups().is_empty(),
+            totals: Arc::clone(&self.totals),
         }))
     }
 

@@ -4,14 +4,16 @@
 //! or a reserved slice needs no waiting. Only an API key without a slice costs a round trip to Redis.
 
 mod attempt;
+mod earlier_spend;
 mod estimate;
 mod limit_response;
 mod metrics;
 mod reservation_guard;
+mod restored;
 mod start;
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use tidegate_ledger::Money;
@@ -27,11 +29,14 @@ use crate::spend::alerts::{Alerts, Level};
 use crate::spend::ledger::{PendingSettlement, micro_dollars};
 use crate::spend::users::Users;
 pub(crate) use attempt::ByAttempt;
+use earlier_spend::EarlierSpend;
+pub(crate) use earlier_spend::Fallback;
 use estimate::Estimate;
 pub(crate) use limit_response::{LimitHeaders, headers};
 pub(crate) use metrics::QuotaMetrics;
 pub(crate) use reservation_guard::ReservationGuard;
-pub(crate) use start::{Bound, Budgets, MeshRegion, Restored, Spent, budgets, open, restore};
+pub(crate) use restored::Restored;
+pub(crate) use start::{Bound, Budgets, MeshRegion, Spent, budgets, open, restore};
 
 /// The model and the provider whose limits apply to a reservation.
 #[derive(Clone, Copy)]
@@ -49,6 +54,9 @@ pub(crate) struct Quotas {
     pub(crate) metrics: QuotaMetrics,
     pub(crate) alerts: Alerts,
     pub(crate) users: Users,
+    /// The first request of one of `users` could not restore their counters.
+    pub(crate) has_unrestored_users: AtomicBool,
+    pub(crate) earlier_spend: EarlierSpend,
 }
 
 /// What a request wants.
@@ -118,7 +126,16 @@ impl Rejected {
 
 impl Quotas {
     pub(crate) fn new(gate: Arc<Gate>, remote: bool, metrics: QuotaMetrics) -> Self {
-        Self { gate, remote, forecasts: Forecasts::default(), metrics, alerts: Alerts::default(), users: Users::default() }
+        Self {
+            gate,
+            remote,
+            forecasts: Forecasts::default(),
+            metrics,
+            alerts: Alerts::default(),
+            users: Users::default(),
+            has_unrestored_users: AtomicBool::new(false),
+            earlier_spend: EarlierSpend::default(),
+        }
     }
 
     /// The counters behind it, for showing what is used.
@@ -224,6 +241,11 @@ impl Quotas {
     }
 
     async fn decide(self: &Arc<Self>, request: &ReserveRequest<'_>, principal: &Principal) -> Result<ReservationGuard, Box<Rejected>> {
+        if !self.earlier_spend.is_known()
+            && let Err(rejection) = Box::pin(self.earlier_spend.wait(request.limits, request.selection)).await
+        {
+            return self.guard(Decision::Rejected(*rejection), request, principal);
+        }
         let decision = match self.gate.reserve_now(request) {
             Some(decision) => decision,
             // Boxed: most requests never come here, and every request's future would carry its state.

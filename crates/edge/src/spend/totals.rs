@@ -4,16 +4,17 @@ use std::sync::Arc;
 
 use tidegate_admin::read::UsageScope;
 use tidegate_journal::region::{RegionLedger, owner_of};
+use tidegate_journal::totals::OwnTotals;
 use tidegate_journal::usage::Import;
 use tidegate_ledger::{Facet, Facets, Filter, Generation, Period, Row};
 use tidegate_proto::v1::{RollupPeriod, UsageQuestion};
 use tidegate_quota::StoreError;
+use tidegate_runtime::Clock;
 
 use crate::active_config::auth::Principal;
-use crate::spend::ledger::Ledger;
 use crate::spend::mesh_totals::MeshTotals;
 
-/// The region's ledger gives no response at the moment.
+/// The totals cannot be read at the moment.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct TotalsUnavailable;
 
@@ -28,7 +29,7 @@ pub(crate) struct Totals {
 /// The totals that an edge has without control nodes.
 pub(crate) enum TotalsSource {
     /// One edge by itself: everything it served.
-    Local(Arc<Ledger>),
+    Local(Arc<OwnTotals>, Clock),
     /// Every edge of the region, a moment later.
     Region(Arc<RegionLedger>),
 }
@@ -37,7 +38,7 @@ impl TotalsSource {
     /// The region's ledger, where there is one.
     pub(crate) fn region(&self) -> Option<&RegionLedger> {
         match self {
-            Self::Local(_) => None,
+            Self::Local(..) => None,
             Self::Region(region) => Some(region),
         }
     }
@@ -63,8 +64,7 @@ impl TotalsSource {
             let is_total = question.period() == RollupPeriod::Total;
             let total = |totals| vec![Row { period: Period::Total, facets: Facets::default(), totals }];
             rows.push(match self {
-                Self::Local(ledger) if is_total => total(ledger.rollups().total(&filter)),
-                Self::Local(ledger) => ledger.rollups().days(&filter),
+                Self::Local(own, clock) => own_rows(own, question, *clock)?,
                 Self::Region(region) if is_total => total(region.total(&owner(principal), &filter).await.map_err(unavailable)?),
                 Self::Region(region) => region.days(&owner(principal), &filter).await.map_err(unavailable)?,
             });
@@ -95,7 +95,9 @@ impl TotalsSource {
         for (organisation, key, filter) in wanted {
             let hour = Period::Hour(filter.from);
             let found = match self {
-                Self::Local(ledger) => ledger.rollups().hours(&filter),
+                Self::Local(own, clock) => {
+                    own_rows(own, &UsageQuestion::new(RollupPeriod::Hour, &filter, &[Facet::Key, Facet::Model]), *clock)?
+                }
                 Self::Region(region) => region.between(&owner_of(organisation.as_ref(), key), hour, hour).await.map_err(unavailable)?,
             };
             rows.extend(found.into_iter().filter(|row| filter.wants(row)));
@@ -106,10 +108,17 @@ impl TotalsSource {
     /// A generation that another edge of the region served.
     pub(crate) async fn generation(&self, id: &str) -> Result<Option<Generation>, TotalsUnavailable> {
         match self {
-            Self::Local(_) => Ok(None),
+            Self::Local(..) => Ok(None),
             Self::Region(region) => region.generation(id).await.map_err(unavailable),
         }
     }
+}
+
+fn own_rows(own: &OwnTotals, question: &UsageQuestion, clock: Clock) -> Result<Vec<Row>, TotalsUnavailable> {
+    own.query(&question.into(), clock.unix_millis()).map_err(|error| {
+        tracing::warn!(%error, "cannot read this edge's usage totals");
+        TotalsUnavailable
+    })
 }
 
 fn owner(principal: &Principal) -> String {

@@ -50,7 +50,10 @@ impl Users {
         if is_full(of_key) {
             return None;
         }
-        let new = Arc::new(User { account, base, restored: OnceCell::new() });
+        // A change of the configuration makes a new account for everybody, and mostly leaves their counters as they are.
+        let earlier = of_key.users.get(user).map(|(earlier, ..)| earlier);
+        let is_restored = earlier.is_some_and(|earlier| earlier.restored.initialized() && account.counts_like(&earlier.account));
+        let new = Arc::new(User { account, base, restored: OnceCell::new_with(is_restored.then_some(())) });
         of_key.users.insert(user.into(), (Arc::clone(&new), now, 1));
         Some(new)
     }

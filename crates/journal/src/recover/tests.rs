@@ -1,9 +1,7 @@
 use std::io::Write;
 
-use tidegate_ledger::{Filter, Row};
 use tidegate_proto::v1::JournalEntry;
 
-use super::super::checkpoint::Requests;
 use super::super::frame;
 use super::*;
 
@@ -34,6 +32,12 @@ fn write(directory: &Path, number: u64, bytes: &[u8]) {
     segment::create(directory, number).unwrap().write_all(bytes).unwrap();
 }
 
+/// What is found after a checkpoint, and how many records are counted.
+fn after(directory: &Path, checkpoint: Checkpoint) -> (Recovered, u64) {
+    let mut counted = 0;
+    (recover(directory, checkpoint, &mut |_| counted += 1).unwrap(), counted)
+}
+
 fn ids(open: &[(Begun, Option<Delivered>)]) -> Vec<&str> {
     open.iter().map(|(begun, _)| begun.id.as_str()).collect()
 }
@@ -43,14 +47,14 @@ fn open_requests_are_found_with_what_they_had_delivered_last() {
     let directory = tempfile::tempdir().unwrap();
     let entries = vec![begun("a"), begun("b"), delivered("a", 1), begun("c"), ended("b"), delivered("a", 5)];
     write(directory.path(), 1, &bytes(entries));
-    let found = recover(directory.path()).unwrap();
+    let (found, counted) = after(directory.path(), Checkpoint::default());
     assert_eq!(ids(&found.open), ["a", "c"]);
     assert_eq!(found.unsettled.len(), 1);
     let a = record_of(&found.open[0].0, found.open[0].1.as_ref());
     assert_eq!((a.ending, a.charged.picodollars(), a.recovered), (Ending::Cut, 5_000_000, true));
     let c = record_of(&found.open[1].0, None);
     assert_eq!((c.ending, c.charged), (Ending::Failed, Money::ZERO), "nothing was delivered");
-    assert_eq!(found.rollups.total(&Filter::default()).requests, 1);
+    assert_eq!(counted, 1);
 }
 
 #[test]
@@ -61,13 +65,13 @@ fn what_attempts_hold_is_known_for_as_long_as_their_request_is_open() {
     let directory = tempfile::tempdir().unwrap();
     let entries = vec![begun("a"), holding("a", "x"), begun("b"), holding("b", "x"), holding("a", "y"), ended("b"), holding("gone", "x")];
     write(directory.path(), 1, &bytes(entries));
-    let found = recover(directory.path()).unwrap();
+    let (found, _) = after(directory.path(), Checkpoint::default());
     let of = |id: &str| found.holding.get(id).into_iter().flatten().map(|held| held.provider_name.as_str()).collect::<Vec<_>>();
     assert_eq!((of("a"), found.holding.len()), (vec!["x", "y"], 1));
-    // The checkpoint file keeps them too.
-    let requests = Requests { open: vec![found.open[0].0.clone()], holding: found.holding["a"].clone(), ..Requests::default() };
-    checkpoint::replace(directory.path(), &checkpoint::encode(&found.rollups, requests, found.end, 0)).unwrap();
-    let again = recover(directory.path()).unwrap();
+    // A checkpoint keeps them too.
+    let checkpoint =
+        Checkpoint { open: vec![found.open[0].0.clone()], holding: found.holding["a"].clone(), ..checkpoint::at(found.end, 0) };
+    let (again, _) = after(directory.path(), checkpoint);
     assert_eq!(again.holding["a"], found.holding["a"]);
 }
 
@@ -78,12 +82,12 @@ fn a_tail_torn_anywhere_is_cut_off_and_what_is_before_it_counts() {
     for cut in 0..=whole.len() {
         let directory = tempfile::tempdir().unwrap();
         write(directory.path(), 7, &whole[..cut]);
-        let found = recover(directory.path()).unwrap();
+        let (found, counted) = after(directory.path(), Checkpoint::default());
         let expected = (cut / one) as u64;
-        assert_eq!(found.rollups.total(&Filter::default()).requests, expected, "cut at {cut}");
+        assert_eq!(counted, expected, "cut at {cut}");
         assert_eq!(found.torn_bytes, (cut % one) as u64, "cut at {cut}");
-        let again = recover(directory.path()).unwrap();
-        assert_eq!((again.torn_bytes, again.rollups.total(&Filter::default()).requests), (0, expected), "cut at {cut}");
+        let (again, counted) = after(directory.path(), Checkpoint::default());
+        assert_eq!((again.torn_bytes, counted), (0, expected), "cut at {cut}");
     }
 }
 
@@ -96,47 +100,28 @@ fn a_segment_whose_head_found_no_room_is_no_damage() {
         write(directory.path(), 1, &whole[..whole.len() - 3]);
         write(directory.path(), 2, &[]);
         std::fs::File::options().write(true).open(segment::path(directory.path(), 2)).unwrap().set_len(length).unwrap();
-        let found = recover(directory.path()).unwrap();
-        assert_eq!((found.damaged.as_slice(), found.rollups.total(&Filter::default()).requests), (&[][..], 1), "{length} bytes");
+        let (found, counted) = after(directory.path(), Checkpoint::default());
+        assert_eq!((found.damaged.as_slice(), counted), (&[][..], 1), "{length} bytes");
         assert_eq!((segment::numbers(directory.path()).unwrap(), found.end.segment), (vec![1], 1));
         assert!(segment::reopen(directory.path(), found.end).is_ok(), "it can go on where it ends");
     }
 }
 
 #[test]
-fn totals_and_the_journal_after_them_are_the_whole() {
+fn a_checkpoint_and_the_journal_after_it_are_the_whole() {
     let directory = tempfile::tempdir().unwrap();
     let first = bytes(vec![begun("a"), begun("x"), ended("a")]);
-    let second = bytes(vec![begun("b"), ended("b"), ended("x")]);
-    write(directory.path(), 1, &[first.clone(), second].concat());
-    write(directory.path(), 2, &bytes(vec![ended("d"), begun("e")]));
-    let from_scratch = recover(directory.path()).unwrap();
-    let position = Position { segment: 1, offset: segment::HEAD + first.len() as u64 };
-    let partly = {
-        let directory = tempfile::tempdir().unwrap();
-        write(directory.path(), 1, &first);
-        recover(directory.path()).unwrap()
-    };
+    write(directory.path(), 1, &first);
+    let (partly, _) = after(directory.path(), Checkpoint::default());
     let open = partly.open.into_iter().map(|(begun, _)| begun).collect();
-    let requests = Requests { open, unsettled: partly.unsettled, ..Requests::default() };
-    checkpoint::replace(directory.path(), &checkpoint::encode(&partly.rollups, requests, position, 0)).unwrap();
-    // Proof that the file is used: what is before its place may be gone.
-    let text = std::fs::read(segment::path(directory.path(), 1)).unwrap();
-    let mut holed = text.clone();
-    holed[8..8 + first.len()].fill(0);
-    std::fs::write(segment::path(directory.path(), 1), holed).unwrap();
-    let found = recover(directory.path()).unwrap();
-    assert_eq!(found.rollups.total(&Filter::default()), from_scratch.rollups.total(&Filter::default()));
-    assert_eq!(Row::sum(&found.rollups.days(&Filter::default())).requests, 4);
-    assert_eq!((ids(&found.open), found.unsettled.len()), (vec!["e"], 4));
-    // A checkpoint file that does not verify is not used.
-    std::fs::write(segment::path(directory.path(), 1), text).unwrap();
-    let path = directory.path().join("sums.tgr");
-    let mut damaged = std::fs::read(&path).unwrap();
-    let last = damaged.len() - 1;
-    damaged[last] ^= 1;
-    std::fs::write(&path, damaged).unwrap();
-    assert_eq!(recover(directory.path()).unwrap().rollups.total(&Filter::default()).requests, 4);
+    let checkpoint = Checkpoint { open, unsettled: partly.unsettled, ..checkpoint::at(partly.end, 0) };
+
+    // Proof that the checkpoint is used: what is before its position may be gone.
+    std::fs::remove_file(segment::path(directory.path(), 1)).unwrap();
+    write(directory.path(), 1, &[vec![0; first.len()], bytes(vec![begun("b"), ended("b"), ended("x")])].concat());
+    write(directory.path(), 2, &bytes(vec![ended("d"), begun("e")]));
+    let (found, counted) = after(directory.path(), checkpoint);
+    assert_eq!((counted, ids(&found.open), found.unsettled.len()), (3, vec!["e"], 4));
 }
 
 #[test]
@@ -147,9 +132,9 @@ fn a_damaged_segment_is_named_and_the_rest_is_read() {
     damaged[middle] ^= 1;
     write(directory.path(), 1, &damaged);
     write(directory.path(), 2, &bytes(vec![ended("c")]));
-    let found = recover(directory.path()).unwrap();
+    let (found, counted) = after(directory.path(), Checkpoint::default());
     assert_eq!((found.damaged, found.torn_bytes), (vec![1], 0));
-    assert_eq!(found.rollups.total(&Filter::default()).requests, 2);
+    assert_eq!(counted, 2);
 }
 
 #[test]

@@ -21,11 +21,11 @@ use tokio::time::Instant;
 
 use super::passed::Passed;
 use super::{RegionLedger, Series, bytes_of, owner_of, row};
-use crate::checkpoint;
 use crate::metrics::LedgerMetrics;
 use crate::progress::{Destination, Progress};
 use crate::segment::Position;
 use crate::tail::{Tail, Tailed};
+use crate::totals::OwnTotals;
 use crate::usage::{Unsent, begin_outbox, outbox};
 
 /// The task's state.
@@ -50,8 +50,8 @@ pub struct Export {
     pub gate: Arc<Gate>,
     /// What goes to control nodes; `None` on a standalone edge.
     pub unsent: Option<Arc<Unsent>>,
-    /// The journal had no record when the process started.
-    pub is_new: bool,
+    /// What the region's ledger is filled from.
+    pub totals: Arc<OwnTotals>,
 }
 
 /// What is to be passed on next.
@@ -91,13 +91,13 @@ impl Export {
     pub fn run(self, stop: Shutdown) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             let written_at_start = self.progress.written();
-            if self.is_new {
+            if self.totals.is_new() {
                 self.progress.reached_region(written_at_start);
             }
             let has_outbox = outbox::exists(&self.directory);
             let series = if has_outbox || self.unsent.is_some() { Series::Copy } else { Series::Original };
             let mut needs_outbox = series == Series::Copy && !has_outbox;
-            let is_ready = |unsent: &Arc<Unsent>| unsent.is_accepted() && (self.is_new || unsent.was_imported().is_some());
+            let is_ready = |unsent: &Arc<Unsent>| unsent.is_accepted() && (self.totals.is_new() || unsent.was_imported().is_some());
             while needs_outbox && !self.unsent.as_ref().is_none_or(is_ready) {
                 if stop.is_requested() {
                     return;
@@ -105,7 +105,7 @@ impl Export {
                 pause(&stop, LOOK_EVERY).await;
             }
             // This needs no Redis, so a new edge reports to control nodes even while Redis is down. After a failure, the loop tries again.
-            if needs_outbox && self.is_new {
+            if needs_outbox && self.totals.is_new() {
                 needs_outbox = self.begin_outbox(Position::default(), Vec::new()).await.is_err();
             }
 
@@ -183,7 +183,7 @@ impl Export {
         let was_imported = self.unsent.as_ref().and_then(|unsent| unsent.was_imported()) == Some(true);
         let (from, rows) = match &next.from {
             // Redis has lost the place after its import, which had all that the old edge had written.
-            _ if next.place.is_empty() && was_imported && !self.is_new => (written_at_start, Vec::new()),
+            _ if next.place.is_empty() && was_imported && !self.totals.is_new() => (written_at_start, Vec::new()),
             Source::Totals { until, rows, passed } => (*until, rows.get(*passed..).unwrap_or_default().to_vec()),
             Source::Journal { .. } => (summed_until(&next.place), Vec::new()),
         };
@@ -229,11 +229,11 @@ impl Export {
     async fn begin(&self, place: &str) -> Result<Source, StoreError> {
         let place =
             place.parse::<Passed>().map_err(|()| unreadable(format!("`{place}` is no place of a journal that this version knows")))?;
-        let directory = self.directory.clone();
+        let own = Arc::clone(&self.totals);
         let totals = match place {
             Passed::Records { read, summed } => return Ok(self.journal_from(read, summed)),
-            Passed::Nothing => blocking(move || checkpoint::keep_for_region(&directory)).await?,
-            Passed::Totals { .. } => blocking(move || checkpoint::kept_for_region(&directory)).await?,
+            Passed::Nothing => blocking(move || own.keep_for_region()).await?,
+            Passed::Totals { .. } => blocking(move || own.kept_for_region()).await?,
         };
         let first = Position::default();
         Ok(match (totals, place) {
@@ -319,11 +319,12 @@ impl Export {
             push(keys.len().to_string().as_bytes());
             push(record);
         }
+        let retention = if series == Series::Copy { self.retention.of_open_periods() } else { self.retention };
         for ((key, facets), (period, totals)) in &batch.totals {
             keys.push(self.region.totals_key(series, &owner(key), *period));
             let keep = match period {
-                Period::Hour(_) => u64::from(self.retention.hours) * 3_600,
-                Period::Day(_) => u64::from(self.retention.days) * 86_400,
+                Period::Hour(_) => u64::from(retention.hours) * 3_600,
+                Period::Day(_) => u64::from(retention.days) * 86_400,
                 Period::Total => 0,
             };
             push(keys.len().to_string().as_bytes());

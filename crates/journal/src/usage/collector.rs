@@ -16,17 +16,19 @@ use tidegate_runtime::Clock;
 
 use super::outbox::{self, Outbox};
 use super::{BATCH_ROWS, Import, Phase, Unsent, batches_of, new_source};
-use crate::checkpoint;
 use crate::frame::{self, Frame};
 use crate::metrics::LedgerMetrics;
 use crate::progress::{Destination, Progress};
 use crate::segment::{self, Position};
 use crate::tail::{Tail, Tailed};
+use crate::totals::OwnTotals;
 
 /// What the thread works with.
 pub struct Collector {
     /// Where batches go.
     pub unsent: Arc<Unsent>,
+    /// What a journal had before it was first reported.
+    pub totals: Arc<OwnTotals>,
     /// Who makes the outbox of a journal.
     pub start: Start,
     /// The region of the edge.
@@ -117,8 +119,8 @@ impl Collector {
                     if self.start == Start::Redis || !self.unsent.is_accepted() {
                         return Ok(None);
                     }
-                    let checkpoint = checkpoint::read(directory)?.unwrap_or_default();
-                    begin_outbox(directory, checkpoint.position, checkpoint.rollups.rows().collect(), &self.region)?;
+                    let (position, rows) = self.totals.saved()?;
+                    begin_outbox(directory, position, rows, &self.region)?;
                 }
                 let (outbox, waiting) = Outbox::open(directory)?;
                 let mut state = self.unsent.state.lock();

@@ -4,18 +4,19 @@ use std::path::Path;
 use std::sync::Arc;
 
 use prometheus::Registry;
-use tidegate_ledger::Rollups;
+use tidegate_ledger::Retention;
 use tidegate_ledger::testing::record;
 use tidegate_proto::v1::journal_entry::Entry;
 use tidegate_proto::v1::{GenerationRecord, JournalEntry};
 use tidegate_runtime::Clock;
 
 use super::*;
-use crate::checkpoint::{self, Requests};
+use crate::checkpoint;
 use crate::frame;
 use crate::metrics::LedgerMetrics;
 use crate::progress::Progress;
 use crate::segment::{self, Position};
+use crate::totals::OwnTotals;
 
 /// Writes a segment with this many records.
 fn serve(directory: &Path, records: usize) -> Position {
@@ -39,7 +40,8 @@ fn collect(directory: &Path, end: Position, is_accepted: bool) -> Arc<Unsent> {
     let clock = Clock::start();
     let region = "eu".to_owned();
     let edge = "edge".to_owned();
-    Collector { unsent: Arc::clone(&unsent), start: Start::OwnTotals, region, edge, progress, metrics, clock }
+    let totals = Arc::new(OwnTotals::open(directory, Retention::default()).unwrap().0);
+    Collector { unsent: Arc::clone(&unsent), totals, start: Start::OwnTotals, region, edge, progress, metrics, clock }
         .spawn()
         .unwrap()
         .join()
@@ -58,9 +60,10 @@ fn requests(batches: &[UsageBatch]) -> Vec<u64> {
 fn every_record_is_in_one_batch_over_restarts_and_waits_until_it_is_acknowledged() {
     let folder = tempfile::tempdir().unwrap();
     let directory = folder.path();
-    let mut totals = Rollups::default();
-    (0..7).for_each(|_| totals.add(&record()));
-    checkpoint::replace(directory, &checkpoint::encode(&totals, Requests::default(), serve(directory, 7), 0)).unwrap();
+    let position = serve(directory, 7);
+    let (totals, _) = OwnTotals::open(directory, Retention::default()).unwrap();
+    totals.save(totals.seal(), &checkpoint::at(position, 0), 0).unwrap();
+    drop(totals);
     assert!(!collect(directory, serve(directory, 1), false).has_begun() && !outbox::exists(directory), "no control node was reached");
 
     let first = collect(directory, serve(directory, 2), true);

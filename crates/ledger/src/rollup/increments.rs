@@ -16,30 +16,29 @@ use crate::generation::Generation;
 use crate::tags;
 
 /// Hourly rows with all names, their line items, and optionally daily rows of end users.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Increments {
     rows: HashMap<(Period, Facets), (UsageTotals, Items), RandomState>,
+    client_names: ClientNames,
+    users: Option<DistinctNames>,
+}
+
+/// Bounds the applications and request tags that get rows of their own.
+#[derive(Debug)]
+pub(super) struct ClientNames {
     apps: DistinctNames,
     tags: DistinctNames,
-    users: Option<DistinctNames>,
 }
 
 /// The names that each key has used today.
 #[derive(Debug, Clone)]
-pub(super) struct DistinctNames {
+struct DistinctNames {
     per_key: usize,
     longest: usize,
     day: u32,
     seen: HashMap<Arc<str>, HashSet<u64, RandomState>, RandomState>,
     count: usize,
     hasher: RandomState,
-}
-
-impl Default for Increments {
-    fn default() -> Self {
-        let [apps, tags] = [DistinctNames::new(APPS_PER_KEY, LONGEST_NAME), DistinctNames::new(TAGS_PER_KEY, LONGEST_TAGS)];
-        Self { rows: HashMap::default(), apps, tags, users: None }
-    }
 }
 
 impl Increments {
@@ -58,12 +57,7 @@ impl Increments {
             let facets = Facets { user: user.into(), region: Arc::clone(&facets.region), ..facets.owner() };
             self.rows.entry((day, facets)).or_default().0 += totals;
         }
-        if !facets.app.is_empty() && !self.apps.admits(&record.key, &facets.app, day) {
-            facets.app = OTHER.into();
-        }
-        if record.tags.split_once(';').is_some_and(|(_, sent)| !self.tags.admits(&record.key, sent, day)) {
-            facets.tags = tags::with_request_values(&record.tags, OTHER).unwrap_or_default().into();
-        }
+        self.client_names.bound(&mut facets, day);
         let (counts, items) = self.rows.entry((Period::hour_of(record.created_ms), facets)).or_default();
         *counts += totals;
         items.add(record);
@@ -97,10 +91,21 @@ impl Increments {
     }
 }
 
-/// Those of applications.
-impl Default for DistinctNames {
+impl Default for ClientNames {
     fn default() -> Self {
-        Self::new(APPS_PER_KEY, LONGEST_NAME)
+        Self { apps: DistinctNames::new(APPS_PER_KEY, LONGEST_NAME), tags: DistinctNames::new(TAGS_PER_KEY, LONGEST_TAGS) }
+    }
+}
+
+impl ClientNames {
+    /// Replaces the names that are beyond the bounds of their key and day.
+    pub(super) fn bound(&mut self, facets: &mut Facets, day: Period) {
+        if !facets.app.is_empty() && !self.apps.admits(&facets.key, &facets.app, day) {
+            facets.app = OTHER.into();
+        }
+        if facets.tags.split_once(';').is_some_and(|(_, sent)| !self.tags.admits(&facets.key, sent, day)) {
+            facets.tags = tags::with_request_values(&facets.tags, OTHER).unwrap_or_default().into();
+        }
     }
 }
 
@@ -110,7 +115,7 @@ impl DistinctNames {
     }
 
     /// Whether `name` gets a row of its own.
-    pub(super) fn admits(&mut self, key: &Arc<str>, name: &str, day: Period) -> bool {
+    fn admits(&mut self, key: &Arc<str>, name: &str, day: Period) -> bool {
         if name.len() > self.longest {
             return false;
         }

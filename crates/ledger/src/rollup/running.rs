@@ -1,8 +1,7 @@
-//! Running usage totals, with a small write buffer for recent additions.
+//! The usage of an edge that is on its way into its totals.
 //!
-//! On a busy edge, the same key uses the same endpoint again and again, and each record counts in an hour, a day and a total: these are three
-//! rows, each found by eight names. Here a record is found by the addresses of its names, and is added only once. The three rows are searched only
-//! when the totals are read, or when the table is full.
+//! On a busy edge, the same key uses the same endpoint again and again, and a row of totals is found by eight names. Here a record is found by the
+//! addresses of its names. The names themselves are compared only when the totals are read, or when the table is full.
 
 use std::hash::BuildHasher;
 use std::sync::Arc;
@@ -10,17 +9,17 @@ use std::sync::Arc;
 use hashbrown::HashTable;
 use hashbrown::hash_table::Entry;
 
-use super::{Addend, Facets, Period, Rollups, UsageTotals};
+use super::increments::ClientNames;
+use super::{Addend, Facets, Period, Row, UsageTotals};
 
-/// All totals, and what was not yet added to them.
+/// What all threads have added since the last [`RunningTotals::drain`].
 #[derive(Debug, Default)]
 pub struct RunningTotals {
-    rollups: Rollups,
     fresh: RecentTotals,
+    client_names: ClientNames,
 }
 
-/// What was added recently. Entries are found by the addresses of names, so equal names at different addresses have separate entries;
-/// [`RunningTotals::rollups`] joins them.
+/// What was added recently. Entries are found by the addresses of names, so equal names at different addresses have separate entries.
 #[derive(Debug, Default)]
 pub struct RecentTotals {
     rows: HashTable<Fresh>,
@@ -49,15 +48,9 @@ struct TotalsKey {
 }
 
 impl RunningTotals {
-    /// Starts with these totals.
-    pub fn new(rollups: Rollups) -> Self {
-        Self { rollups, ..Self::default() }
-    }
-
-    /// Adds a generation to its hour, its day and the total.
+    /// Adds a generation.
     pub fn add<'a>(&mut self, one: impl Into<Addend<'a>>) {
         self.fresh.add(one);
-        self.keep_small();
     }
 
     /// Takes over all entries of `more`, and leaves it empty; it keeps its memory.
@@ -65,21 +58,24 @@ impl RunningTotals {
         for fresh in more.rows.drain() {
             self.fresh.put(fresh);
         }
-        self.keep_small();
     }
 
-    /// All totals, after the recent entries were added to them.
-    pub fn rollups(&mut self) -> &mut Rollups {
-        for Fresh { facets, totals, created_ms, .. } in self.fresh.rows.drain() {
-            self.rollups.put_all(facets, created_ms, totals);
-        }
-        &mut self.rollups
+    /// Whether it should be drained.
+    pub fn is_full(&self) -> bool {
+        self.fresh.rows.len() >= MOST
     }
 
-    fn keep_small(&mut self) {
-        if self.fresh.rows.len() >= MOST {
-            self.rollups();
-        }
+    /// Whether there is nothing to drain.
+    pub fn is_empty(&self) -> bool {
+        self.fresh.rows.is_empty()
+    }
+
+    /// Removes its entries, as hourly rows. Several may have the same names.
+    pub fn drain(&mut self) -> impl Iterator<Item = Row> {
+        self.fresh.rows.drain().map(|Fresh { mut facets, totals, created_ms, .. }| {
+            self.client_names.bound(&mut facets, Period::day_of(created_ms));
+            Row { period: Period::hour_of(created_ms), facets, totals }
+        })
     }
 }
 

@@ -11,23 +11,8 @@ fn record(hour: u64, model: &str, key: &str, charged: i64) -> Generation {
     Generation { created_ms: hour * HOUR_MS + 5, model: model.into(), key: key.into(), charged, ..generation() }
 }
 
-#[test]
-fn a_generation_counts_in_its_hour_its_day_and_for_ever() {
-    let mut rollups = Rollups::default();
-    rollups.add(&record(49, "a", "k", 3));
-    rollups.add(&record(50, "a", "k", 4));
-    rollups.add(&record(50, "b", "other", 5));
-    let k = Filter { key: Some("k".to_owned()), ..Filter::default() };
-    assert_eq!(rollups.hours(&Filter { from: 50, until: 51, ..k.clone() })[0].totals.charged.picodollars(), 4);
-    let day = rollups.days(&Filter { from: 2, until: 3, ..k.clone() });
-    assert_eq!((day.len(), day[0].totals.charged.picodollars(), day[0].totals.requests), (1, 7, 2));
-    assert_eq!(rollups.total(&k).charged.picodollars(), 7);
-    assert_eq!(rollups.total(&Filter::default()).charged.picodollars(), 12);
-    rollups.expire(Retention { hours: 1, days: 1 }, 51 * HOUR_MS);
-    assert_eq!(rollups.hours(&Filter::default()).len(), 2, "hour 49 is forgotten");
-    rollups.expire(Retention { hours: 1, days: 1 }, 300 * HOUR_MS);
-    assert!(rollups.days(&Filter::default()).is_empty());
-    assert_eq!(rollups.total(&k).charged.picodollars(), 7, "what was spent is never forgotten");
+fn row(record: &Generation) -> Row {
+    Row { period: Period::hour_of(record.created_ms), facets: Facets::of(record), totals: UsageTotals::of(record) }
 }
 
 #[test]
@@ -54,27 +39,20 @@ fn a_request_is_saved_by_a_retry_when_it_completes_after_a_failure() {
 
 #[test]
 fn applications_are_bounded_and_nothing_is_lost() {
-    let mut rollups = Rollups::default();
-    for number in 0..3 * 1_050 {
-        let at_ms = number / 1_050 * DAY_MS;
-        rollups.add(&Generation { app_title: Some(number.to_string()), created_ms: at_ms, ..record(1, "a", "k", 1) });
-    }
-    let lengths = |rollups: &Rollups| [&rollups.hours, &rollups.days].map(|all| all.values().map(Bucket::len).collect::<Vec<_>>());
-    assert_eq!(lengths(&rollups), [[1_001; 3], [1_001; 3]]);
-    rollups.forget_client_names(2_500);
-    assert_eq!(lengths(&rollups), [[1, 1, 1], [1, 1_001, 1_001]]);
-    for rows in [rollups.hours(&Filter::default()), rollups.days(&Filter::default())] {
-        assert_eq!(Row::sum(&rows).requests, 3 * 1_050);
+    let mut running = RunningTotals::default();
+    for day in 0..3 {
+        for number in 0..1_050 {
+            running.add(&Generation { app_title: Some(format!("{day}-{number}")), created_ms: day * DAY_MS, ..record(1, "a", "k", 1) });
+        }
+        let rows = Row::grouped(running.drain(), &Facet::ALL);
+        assert_eq!((rows.len(), Row::sum(&rows).requests), (1_001, 1_050));
     }
 }
 
 #[test]
 fn groups_are_sorted_and_hold_what_was_asked() {
-    let mut rollups = Rollups::default();
-    for (model, key) in [("b", "x"), ("a", "y"), ("a", "x")] {
-        rollups.add(&record(1, model, key, 1));
-    }
-    let groups = Row::grouped(rollups.days(&Filter::default()), &[Facet::Model]);
+    let rows = [("b", "x"), ("a", "y"), ("a", "x")].map(|(model, key)| row(&record(1, model, key, 1)));
+    let groups = Row::grouped(rows, &[Facet::Model]);
     let shown: Vec<(&str, &str, u64)> = groups.iter().map(|row| (&*row.facets.model, &*row.facets.key, row.totals.requests)).collect();
     assert_eq!(shown, [("a", "", 2), ("b", "", 1)]);
 }
@@ -100,11 +78,11 @@ proptest! {
             })
             .collect();
         let mut together = RunningTotals::default();
-        let mut alone = Rollups::default();
+        let mut drained = Vec::new();
         let (first, last) = records.split_at(records.len() / 2);
         first.iter().for_each(|record| together.add(record));
         if looked {
-            together.rollups();
+            drained.extend(together.drain());
         }
         if elsewhere {
             let mut more = RecentTotals::default();
@@ -114,45 +92,8 @@ proptest! {
         } else {
             last.iter().for_each(|record| together.add(record));
         }
-        records.iter().for_each(|record| alone.add(record));
-        let sorted = |rollups: &Rollups| Row::grouped(rollups.rows(), &Facet::ALL);
-        prop_assert_eq!(sorted(together.rollups()), sorted(&alone));
-    }
-}
-
-#[test]
-fn a_full_table_of_what_was_added_loses_nothing() {
-    let mut running = RunningTotals::default();
-    // Each record has its own copies of the names.
-    let records: Vec<Generation> = (0..5_000).map(|_| record(1, "a", "k", 1)).collect();
-    records.iter().for_each(|record| running.add(record));
-    assert_eq!(running.rollups().total(&Filter::default()).requests, 5_000);
-    assert_eq!(running.rollups().len(), 3);
-}
-
-proptest! {
-    #[test]
-    fn records_hours_days_and_totals_have_one_sum(
-        records in proptest::collection::vec((0u64..100, 0usize..3, 0usize..3, any::<i64>()), 0..60),
-    ) {
-        let mut rollups = Rollups::default();
-        let mut exact = UsageTotals::default();
-        for (hour, model, key, charged) in records {
-            let record = record(hour, ["a", "b", "c"][model], ["x", "y", "z"][key], charged);
-            exact += UsageTotals::of(&record);
-            rollups.add(&record);
-        }
-        prop_assert_eq!(Row::sum(&rollups.hours(&Filter::default())), exact);
-        prop_assert_eq!(Row::sum(&rollups.days(&Filter::default())), exact);
-        prop_assert_eq!(rollups.total(&Filter::default()), exact);
-        prop_assert_eq!(Row::sum(&Row::grouped(rollups.days(&Filter::default()), &[Facet::Key])), exact);
-        // Rows that are written out and read back give the same totals.
-        let mut again = Rollups::default();
-        for row in rollups.rows() {
-            again.merge(row);
-        }
-        let sorted = |rollups: &Rollups| Row::grouped(rollups.rows(), &Facet::ALL);
-        prop_assert_eq!(sorted(&again), sorted(&rollups));
+        drained.extend(together.drain());
+        prop_assert_eq!(Row::grouped(drained, &Facet::ALL), Row::grouped(records.iter().map(row), &Facet::ALL));
     }
 }
 

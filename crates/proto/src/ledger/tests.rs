@@ -1,7 +1,7 @@
 use proptest::prelude::*;
 use prost::Message;
 use tidegate_ledger::testing::record;
-use tidegate_ledger::{Facets, Period, Rollups, Row, UsageTotals};
+use tidegate_ledger::{Facets, Period, Row, UsageTotals};
 
 use super::*;
 
@@ -22,9 +22,8 @@ fn what_a_newer_version_wrote_is_reported() {
 
 #[test]
 fn a_sum_comes_back_whole() {
-    let mut rollups = Rollups::default();
-    rollups.add(&record());
-    for row in rollups.rows() {
+    for period in [Period::Hour(3), Period::Day(4), Period::Total] {
+        let row = Row { period, facets: Facets::of(&record()), totals: UsageTotals::of(&record()) };
         let bytes = v1::RollupRow::from(&row).encode_to_vec();
         assert_eq!(Row::from(&v1::RollupRow::decode(bytes.as_slice()).unwrap()), row);
     }

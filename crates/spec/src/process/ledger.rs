@@ -52,7 +52,7 @@ pub struct LedgerConfig {
     /// Retention of hourly totals.
     #[default(default_keep_hours())]
     pub keep_hours: Duration,
-    /// Retention of daily totals. Lifetime totals per key are kept forever.
+    /// Retention of daily totals. Monthly totals are kept forever. An edge of a mesh and its Redis keep at most 33 days.
     #[default(default_keep_days())]
     pub keep_days: Duration,
     /// Report daily totals per end user (the `user` field of a request) to the control plane. They can be erased there.

@@ -15,6 +15,8 @@ use tidegate_config::{Config, Environment, Report, Secrets};
 use tidegate_edge::config::MeshConfig;
 use tidegate_edge::control_link::nothing;
 use tidegate_edge::{Edge, FileDifference, Services, Stopped};
+use tidegate_journal::segment::Directory;
+use tidegate_journal::totals::OwnTotals;
 use tidegate_metrics::opts;
 use tidegate_runtime::client_address::ClientAddress;
 use tidegate_runtime::logging::{self, LogConfig, LogGuard};
@@ -47,6 +49,9 @@ pub(super) fn run(args: &EdgeArgs, global: &Global, output: &mut Output) -> anyh
     let (config, report) = crate::config_file::load(&args.config, &environment, Secrets::Required);
     show_problems(&report, output);
     let Some(config) = config else { return Ok(ExitCode::from(BAD_CONFIG)) };
+    if args.prepare_rollback {
+        return prepare_rollback(&config, output);
+    }
     watch.follow(&report.files);
     // Frees the text of the file, which nobody needs while the edge serves.
     drop(report);
@@ -62,6 +67,16 @@ pub(super) fn run(args: &EdgeArgs, global: &Global, output: &mut Output) -> anyh
         .build()
         .context("start the runtime")?;
     runtime.block_on(serve(config, environment, watch, log))
+}
+
+fn prepare_rollback(config: &Config, output: &mut Output) -> anyhow::Result<ExitCode> {
+    let ledger = &config.edge.ledger;
+    let path = ledger.directory.as_deref().context("`ledger.directory` is not set, so this edge has no totals to keep")?;
+    let directory = Directory::lock(path)?;
+    let written = OwnTotals::open(directory.path(), ledger.retention()).and_then(|(totals, _)| totals.prepare_rollback());
+    written.with_context(|| format!("write the usage totals in {}", path.display()))?;
+    output.line(format!("The usage totals in {} are ready for 0.6.0.", path.display()));
+    Ok(ExitCode::SUCCESS)
 }
 
 async fn serve(mut config: Config, environment: Environment, watch: Watch, log: Option<LogGuard>) -> anyhow::Result<ExitCode> {

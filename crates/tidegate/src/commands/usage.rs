@@ -22,16 +22,16 @@ pub(super) fn run(args: &UsageArgs, output: &mut Output) -> anyhow::Result<ExitC
     let now = SystemTime::now().duration_since(UNIX_EPOCH).context("the clock stands before 1970")?.as_secs();
     let path = path(args, now)?;
     let rows = match args.url.as_slice() {
-        [] if args.edge => of_edges(&[operations::local(&args.plane.local)?], &path, args)?,
+        [] if args.edge => of_edges(&[operations::local(&args.plane.local)?], &path, args, output)?,
         [] => of_mesh(&path, args, output).or_else(|error| {
-            let Ok(rows) = of_edges(&[LOCAL_EDGE.to_owned()], &path, args) else { return Err(error) };
+            let Ok(rows) = of_edges(&[LOCAL_EDGE.to_owned()], &path, args, output) else { return Err(error) };
             // A standalone edge has no control node, and that needs no remark.
             if !args.plane.is_default() || !is_connect_error(&error) {
                 output.note(format!("warning: {error:#}\nThese are the totals that the edge at {LOCAL_EDGE} has, not those of the mesh."));
             }
             Ok(rows)
         })?,
-        urls => of_edges(urls, &path, args)?,
+        urls => of_edges(urls, &path, args, output)?,
     };
     if args.plane.json {
         output.line(serde_json::to_string_pretty(&rows.json(args))?);
@@ -44,11 +44,25 @@ pub(super) fn run(args: &UsageArgs, output: &mut Output) -> anyhow::Result<ExitC
 }
 
 fn of_mesh(path: &str, args: &UsageArgs, output: &mut Output) -> anyhow::Result<Rows> {
-    let report = AdminClient::new(&args.plane)?.get::<UsageReport>(path)?;
+    let client = AdminClient::new(&args.plane)?;
     let mut rows = Rows { has_key_names: true, ..Rows::default() };
-    rows.add(&report, args).context("read the response of the control node")?;
-    behind(&report).for_each(|warning| output.note(warning));
-    Ok(rows)
+    let mut cursor = String::new();
+    loop {
+        let report = client.get::<UsageReport>(&format!("{path}&limit={PAGE}&cursor={cursor}"))?;
+        rows.add(&report, args).context("read the response of the control node")?;
+        if cursor.is_empty() {
+            for warning in behind(&report).chain(deleted(&report)) {
+                output.note(warning);
+            }
+        }
+        let Some(next) = &report.next_cursor else { return Ok(rows) };
+        cursor = encode(next).to_string();
+    }
+}
+
+fn deleted(report: &UsageReport) -> Option<String> {
+    let before = visible(report.deleted_before.as_deref()?);
+    Some(format!("warning: hourly and daily usage before {before} was deleted. Whole months are kept: use `--month` with `--period all`"))
 }
 
 /// A warning for each region that is behind.
@@ -67,7 +81,7 @@ pub(super) fn behind(report: &UsageReport) -> impl Iterator<Item = String> {
     )
 }
 
-fn of_edges(urls: &[String], path: &str, args: &UsageArgs) -> anyhow::Result<Rows> {
+fn of_edges(urls: &[String], path: &str, args: &UsageArgs, output: &mut Output) -> anyhow::Result<Rows> {
     let mut rows = Rows::default();
     let mut regions = HashSet::new();
     for url in urls {
@@ -79,6 +93,9 @@ fn of_edges(urls: &[String], path: &str, args: &UsageArgs) -> anyhow::Result<Row
         // Where a region has a ledger, all its edges give the same usage totals: only the first response counts.
         if region_of(&report).is_none_or(|region| regions.insert(region)) {
             rows.add(&report, args).with_context(|| format!("read the response of {url}"))?;
+            if let Some(warning) = deleted(&report) {
+                output.note(warning);
+            }
         }
     }
     Ok(rows)
@@ -239,6 +256,7 @@ impl Totals {
 
 const COUNTS: [&str; 6] = ["requests", "failed", "cancelled", "cut", "prompt_tokens", "completion_tokens"];
 const AMOUNTS: [&str; 3] = ["cost_usd", "fee_usd", "charged_usd"];
+const PAGE: usize = 10_000;
 /// Seconds.
 const DAY: u64 = 86_400;
 

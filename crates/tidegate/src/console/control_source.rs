@@ -185,6 +185,7 @@ impl Source for ControlSource {
                 period: UsagePeriod::Day,
                 filter: Filter::default(),
                 scope: UsageScope::Mesh,
+                paging: Default::default(),
             };
             Ok(self.admin.usage_coverage(&query).await?.0)
         })

@@ -7,6 +7,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use prometheus::Registry;
 use tidegate_consensus::{Role as RaftRole, Status as RaftStatus};
+use tidegate_history::totals::{Question, Series};
 use tidegate_ledger::{Facet, Filter, Row};
 use tidegate_proto::v1::shares_client::SharesClient;
 use tidegate_proto::v1::shares_server::{Shares, SharesServer};
@@ -24,7 +25,7 @@ use crate::log::proposer::{Proposer, SubmitError};
 use crate::log::published::Published;
 use crate::log::relay::Peers;
 use crate::sync::publisher::{Followers, Introduction};
-use crate::usage::{MeshUsage, Question, Series};
+use crate::usage::MeshUsage;
 
 /// What the service works with.
 pub struct ShareParts {

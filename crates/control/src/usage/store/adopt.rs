@@ -5,71 +5,43 @@
 
 use std::io;
 
-use tidegate_ledger::{Facet, Facets};
-use tidegate_proto::v1::{RollupRow, UsageEdge, UsageEmpty};
+use prost::Message;
+use tidegate_history::totals::Totals;
+use tidegate_proto::v1::UsageEdge;
 
-use super::layout::{self, Series, Table};
-use super::write::{OpenStore, Writer};
+use super::{layout, write};
 
 /// The name of the edge of `tidegate serve`, by which a restore recognizes the backup of a server.
 pub const SERVER_EDGE: &str = "serve";
 
 /// Does nothing to the store of a mesh.
-pub(super) fn adopt(open: &mut OpenStore, region: &str) -> io::Result<()> {
-    let edges: Vec<UsageEdge> = open.view.read().table.messages(layout::EDGE)?;
+pub(super) fn adopt(totals: &Totals, region: &str) -> io::Result<()> {
+    let edges: Vec<UsageEdge> = totals.read(|reader| reader.records().all(&[layout::EDGE]))?;
     if edges.is_empty() || edges.iter().any(|edge| edge.name != SERVER_EDGE) {
         return Ok(());
     }
-    open.write(|writer| {
+    totals.write(|writer| {
         // Nodes that join then copy the totals, and not the batches, which are as the server wrote them.
-        writer.flush()?;
+        write::flush(writer)?;
         while writer.head.trimmed < writer.head.flushed {
-            let oldest = layout::batch(&writer.table, writer.head.trimmed + 1)?;
-            writer.trim(&oldest)?;
+            let oldest = layout::batch(writer.records(), writer.head.trimmed + 1)?;
+            write::trim(writer, &oldest)?;
         }
         for mut edge in edges {
-            writer.remove(&layout::edge_key(&edge.region, &edge.name))?;
+            writer.remove(&layout::edge_key(&edge))?;
             edge.stopped = true;
             if edge.region == UNNAMED {
                 region.clone_into(&mut edge.region);
             }
-            writer.put(&layout::edge_key(&edge.region, &edge.name), &edge)?;
+            writer.put(&layout::edge_key(&edge), &edge.encode_to_vec())?;
         }
         if region != UNNAMED {
-            for series in [Series::Hours, Series::Days, Series::Lifetime, Series::Users, Series::Items] {
-                move_rows(writer, series, region)?;
-            }
-            writer.put(&layout::renamed_key(UNNAMED), &UsageEmpty {})?;
+            writer.move_region(UNNAMED, region)?;
+            writer.put(&layout::renamed_key(UNNAMED), &[])?;
         }
         Ok(())
     })
 }
 
-/// Adds each row of the unnamed region to the same row of `region`, and removes it.
-fn move_rows(writer: &mut Writer<'_>, series: Series, region: &str) -> io::Result<()> {
-    let (mut first, last) = layout::under(vec![series as u8]).into_inner();
-    loop {
-        let mut keys = Vec::new();
-        writer.table.scan(&(first..=last.clone()), &mut |key, _| {
-            keys.extend(series.parse(key).1.any(|name| name == (Facet::Region, UNNAMED)).then(|| key.to_vec()));
-            Ok(keys.len() < MOVED_AT_ONCE)
-        })?;
-        for key in &keys {
-            let (number, names) = series.parse(key);
-            let mut facets = Facets::default();
-            names.for_each(|(facet, name)| *facets.get_mut(facet) = if facet == Facet::Region { region } else { name }.into());
-            let moved = series.key(number, &facets);
-            let mut totals = writer.totals(key)?;
-            totals += writer.totals(&moved)?;
-            writer.remove(key)?;
-            writer.put(&moved, &RollupRow::from(&totals))?;
-        }
-        let Some(reached) = keys.pop() else { return Ok(()) };
-        first = reached;
-    }
-}
-
 /// The default of `region`.
 const UNNAMED: &str = "local";
-/// Bounds the memory for keys.
-const MOVED_AT_ONCE: usize = 20_000;

@@ -1,5 +1,6 @@
 use tempfile::TempDir;
-use tidegate_ledger::{Facet, Facets, Filter, Retention, UsageTotals};
+use tidegate_history::totals::Series;
+use tidegate_ledger::{Facet, Facets, Filter, Period, Retention, UsageTotals};
 use tidegate_proto::v1::{RollupRow, UsageErasure, UsageRows};
 
 use super::*;
@@ -35,6 +36,12 @@ fn requests(store: &Store, series: Series, filter: Filter) -> u64 {
 /// The requests by hour, by day and since the beginning.
 fn all(store: &Store) -> [u64; 3] {
     [Series::Hours, Series::Days, Series::Lifetime].map(|series| requests(store, series, Filter::default()))
+}
+
+fn dump(store: &Store) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    store.dump_to(&mut bytes).unwrap();
+    bytes
 }
 
 fn maintain(store: &Store, max_bytes: u64, now_ms: u64, copied: Vec<UsageLogPosition>) {
@@ -76,96 +83,111 @@ fn a_full_buffer_is_flushed_with_the_next_commit() {
 }
 
 #[test]
-fn every_series_has_the_same_rows_in_memory_after_a_restart_and_on_disk() {
+fn a_flush_in_the_middle_of_a_start_loses_nothing_and_counts_nothing_twice() {
     let (folder, store) = store();
-    let mut random = fastrand::Rng::with_seed(7);
-    let mut draw = |series: Series| {
-        let mut facets = Facets::default();
-        series.facets().iter().for_each(|facet| *facets.get_mut(*facet) = ["", "a", "ab"][random.usize(..3)].into());
-        facets.user = if series == Series::Users { "ann" } else { "" }.into();
-        let hour = Period::Hour(HOUR - random.u32(..30));
-        let totals = UsageTotals { requests: 1 << random.u32(..20), ..UsageTotals::default() };
-        Row { period: if series == Series::Hours { hour } else { hour.day() }, facets, totals }
-    };
-    let [hours, users, items] =
-        [Series::Hours, Series::Users, Series::Items].map(|series| (0..200).map(|_| draw(series)).collect::<Vec<_>>());
-    let added = hours.iter().chain(&users).map(RollupRow::from).collect();
-    let line_items = items.iter().map(RollupRow::from).collect();
-    let rows = UsageRows { added, line_items, ..UsageRows::default() };
-    let check = |store: &Store, times: usize| {
-        let name = || Some("a".to_owned());
-        let filters = [
-            Filter::default(),
-            Filter { key: name(), ..Filter::default() },
-            Filter { organisation: name(), region: name(), ..Filter::default() },
-            Filter { organisation: Some(String::new()), key: name(), from: DAY, ..Filter::default() },
-        ];
-        let all =
-            [(Series::Hours, &hours), (Series::Days, &hours), (Series::Lifetime, &hours), (Series::Users, &users), (Series::Items, &items)];
-        for ((series, rows), filter) in all.into_iter().flat_map(|one| filters.clone().map(|filter| (one, filter))) {
-            let period = |row: &Row| if series == Series::Hours { row.period } else { series.period(row.period.day().number()) };
-            let sent = rows.iter().cycle().take(rows.len() * times).map(|row| Row { period: period(row), ..row.clone() });
-            let expected = Row::grouped(sent.filter(|row| filter.wants(row)), series.facets());
-            let question = Question { series, filter, by: series.facets().to_vec(), by_period: true };
-            let found = store.query(std::slice::from_ref(&question), &[], NOW_MS).unwrap().0.concat();
-            assert!(!expected.is_empty() && Row::grouped(found, series.facets()) == expected, "{question:?}");
-        }
-    };
-    store.insert(vec![batch(1, 1, &rows), batch(1, 2, &rows)], NOW_MS).unwrap();
-    check(&store, 2);
+    let one = row(Period::Hour(HOUR), "o", "k", 1);
+    let first = UsageRows { earlier: vec![one.clone()], added: vec![one.clone()], ..UsageRows::default() };
+    store.insert(vec![batch(1, 1, &first), added(1, 2, vec![one])], NOW_MS).unwrap();
     drop(store);
-    let store = Store::new(folder.path().join("usage"), u64::MAX);
-    for times in [2, 3] {
-        store.insert(vec![batch(1, times as u64, &rows)], NOW_MS).unwrap();
-        check(&store, times);
+    for (buffer_bytes, flushed) in [(u64::MAX, 0), (1, 2), (u64::MAX, 2)] {
+        let store = Store::new(folder.path().join("usage"), buffer_bytes);
+        assert_eq!((all(&store), store.head().unwrap().flushed), ([3, 2, 2], flushed));
+    }
+}
+
+/// Does to the file of format 1 what each start of 0.6.0 does: it writes the head without the fields that it does not know.
+fn start_old_version(directory: &std::path::Path) {
+    use prost::Message;
+    use redb::ReadableTable;
+    let database = redb::Database::open(directory.join("usage.redb")).unwrap();
+    let transaction = database.begin_write().unwrap();
+    let mut table = transaction.open_table(redb::TableDefinition::<&[u8], &[u8]>::new("usage")).unwrap();
+    let head = UsageStoreHead::decode(table.get(layout::HEAD).unwrap().unwrap().value()).unwrap();
+    assert_eq!(head.format, 1);
+    table.insert(layout::HEAD, UsageStoreHead { database_id: 0, ..head }.encode_to_vec().as_slice()).unwrap();
+    drop(table);
+    transaction.commit().unwrap();
+}
+
+#[test]
+fn the_file_for_a_rollback_has_everything_until_the_upgrade_is_finalized() {
+    let (folder, mut store) = store();
+    let directory = folder.path().join("usage");
+    let of_user = |user: &str| RollupRow { user: user.to_owned(), ..row(Period::Day(DAY), "o", "k", 1) };
+    let erasure = |name: &str| UsageErasure {
+        user_digest: blake3::hash(name.as_bytes()).as_bytes().to_vec().into(),
+        organisation: None,
+        last_day: DAY,
+    };
+    let everything = |store: &Store| {
+        let rows = [Series::Hours, Series::Days, Series::Lifetime, Series::Users, Series::Items].map(|series| {
+            let question = Question { series, filter: Filter::default(), by: series.facets().to_vec(), by_period: true };
+            Row::grouped(store.query(&[question], &[], NOW_MS).unwrap().0.concat(), series.facets())
+        });
+        let stored: Vec<_> = store.sources().unwrap().into_iter().map(|source| source.stored).collect();
+        (rows, stored, store.edges().unwrap(), store.revoked_named("old").unwrap())
+    };
+    let mut random = fastrand::Rng::with_seed(3);
+    for sequence in 1..=30 {
+        let user = format!("user-{}", random.u32(..5));
+        let hour = row(Period::Hour(HOUR - random.u32(..50)), "o", "k", sequence);
+        let mut rows =
+            UsageRows { added: vec![hour, of_user(&user)], line_items: vec![row(Period::Day(DAY), "o", "k", 2)], ..UsageRows::default() };
+        match sequence % 10 {
+            3 => rows.erasures.push(erasure(&user)),
+            5 => rows.imported.push(row(Period::Total, "o", "k", sequence)),
+            7 => rows.revoked_keys.push(UsageKeyName { id: sequence.to_string(), name: "old".to_owned() }),
+            8 => rows.earlier.push(row(Period::Day(DAY - 9), "o", "k", 1)),
+            _ => {}
+        }
+        let edge = Some(UsageEdge { name: "edge".into(), until_ms: NOW_MS + sequence, ..UsageEdge::default() });
+        store.insert(vec![UsageBatch { edge, ..batch(1, sequence, &rows) }], NOW_MS).unwrap();
+        if sequence % 5 == 0 {
+            maintain(&store, u64::MAX, NOW_MS + 3_600_000, Vec::new());
+        }
+        if sequence % 4 == 0 {
+            let before = (everything(&store), store.head().unwrap().database_id);
+            drop(store);
+            start_old_version(&directory);
+            store = Store::new(directory.clone(), u64::MAX);
+            assert!(everything(&store) == before.0, "after {sequence}");
+            assert_ne!(store.head().unwrap().database_id, before.1, "the database is derived again");
+        }
+    }
+
+    let before = everything(&store);
+    store.finalize();
+    for _ in 0..2 {
         maintain(&store, u64::MAX, NOW_MS, Vec::new());
-        check(&store, times);
+        assert!(!directory.join("usage.redb").exists() && everything(&store) == before);
+        drop(store);
+        store = Store::new(directory.clone(), u64::MAX);
     }
 }
 
 #[test]
-fn readers_see_the_last_commit_during_a_flush_and_after_one_that_failed() {
-    let (_folder, store) = store();
-    let one = |sequence| added(1, sequence, vec![row(Period::Hour(HOUR), "o", "k", 1)]);
-    store.insert(vec![one(1)], NOW_MS).unwrap();
-    let seen = || (all(&store), store.tail(UsageLogPosition::default()).unwrap().batches.len());
-    let failed = store.with(|open| {
-        open.write(|writer| {
-            writer.add(one(2))?;
-            writer.flush()?;
-            assert_eq!(seen(), ([1; 3], 1));
-            Err::<(), _>(io::ErrorKind::StorageFull.into())
-        })
-    });
-    assert_eq!((failed.is_err(), seen()), (true, ([1; 3], 1)));
-    store.insert(vec![one(2)], NOW_MS).unwrap();
-    assert_eq!(seen(), ([2; 3], 2));
-}
-
-/// 0.2.0 leaves the earlier totals of an edge in the log without flushing them. A start then flushes before it has read the whole log.
-#[test]
-fn a_flush_in_the_middle_of_a_start_loses_nothing_and_counts_nothing_twice() {
-    let (folder, store) = store();
-    let one = row(Period::Hour(HOUR), "o", "k", 1);
-    let first = UsageRows { earlier: vec![one.clone()], added: vec![one.clone(); write::MAX_STAGED_ROWS], ..UsageRows::default() };
-    let log = [batch(1, 1, &first), added(1, 2, vec![one])];
-    let append = |writer: &mut write::Writer<'_>, batch: UsageBatch| {
-        writer.head.last += 1;
-        writer.put(&layout::log_key(writer.head.last), &batch)
-    };
-    store.with(|open| open.write_each(log, append)).unwrap();
-    drop(store);
-    for _ in 0..2 {
-        let store = Store::new(folder.path().join("usage"), u64::MAX);
-        let rows = write::MAX_STAGED_ROWS as u64;
-        assert_eq!((all(&store), store.head().unwrap().flushed), ([rows + 2, rows + 1, rows + 1], 1));
+fn a_dump_has_the_months_of_expired_days_once_the_upgrade_is_finalized() {
+    for (is_finalized, expected) in [(false, (1, true)), (true, (3, false))] {
+        let (_one, theirs) = store();
+        let (_other, ours) = store();
+        if is_finalized {
+            theirs.finalize();
+        }
+        let rows = vec![row(Period::Hour(HOUR), "o", "k", 1), row(Period::Hour(HOUR - 500 * 24), "o", "k", 2)];
+        theirs.insert(vec![added(1, 1, rows)], NOW_MS).unwrap();
+        maintain(&theirs, u64::MAX, NOW_MS, Vec::new());
+        ours.stage(&mut &*dump(&theirs), "eu").unwrap();
+        let question = Question { series: Series::Days, filter: Filter::default(), by: Vec::new(), by_period: false };
+        let totals = ours.totals().unwrap();
+        let says_deleted = totals.deleted_before(&question, NOW_MS).unwrap().is_some();
+        assert_eq!((Row::sum(&totals.query(&question, NOW_MS).unwrap()).requests, says_deleted), expected);
     }
 }
 
 #[test]
 fn the_version_of_a_range_changes_with_its_totals_only() {
     let (_folder, store) = store();
-    let versions = || store.versions(Series::Days, &[DAY - 7..DAY, DAY..DAY + 1]).unwrap();
+    let versions = || store.totals().unwrap().versions(Series::Days, &[DAY - 7..DAY, DAY..DAY + 1]);
     let before = versions();
     let late = added(1, 1, vec![row(Period::Hour(HOUR - 24), "o", "k", 1)]);
     store.insert(vec![late.clone()], NOW_MS).unwrap();
@@ -232,16 +254,19 @@ fn an_erased_end_user_stays_erased_whenever_the_rows_arrive() {
 #[test]
 fn the_log_waits_for_every_node_and_a_full_store_gives_up_hours_before_days() {
     let (_folder, store) = store();
-    let rows = (0..100).map(|age| row(Period::Hour(HOUR - age), "o", "k", 1)).chain([row(Period::Hour(HOUR - 500 * 24), "o", "k", 1)]);
+    store.finalize();
+    // The size is counted in pages, so each hour fills several.
+    let hour = |age| (0..300).map(move |key| row(Period::Hour(HOUR - age), "o", &key.to_string(), u64::from(key == 0)));
+    let rows = (0..100).flat_map(hour).chain([row(Period::Hour(HOUR - 500 * 24), "o", "k", 1)]);
     let end = store.insert(vec![added(1, 1, rows.collect())], NOW_MS - 3_600_000).unwrap();
     maintain(&store, u64::MAX, NOW_MS, vec![end, UsageLogPosition::default()]);
     assert_eq!((store.head().unwrap().trimmed, all(&store)), (0, [100, 100, 101]));
     maintain(&store, u64::MAX, NOW_MS, vec![end, end]);
     assert_eq!(store.tail(UsageLogPosition::default()).unwrap().after, Some(end));
-    let max_bytes = store.size().unwrap() / 2;
+    let max_bytes = store.size().unwrap() * 2 / 3;
     maintain(&store, max_bytes, NOW_MS, Vec::new());
     let [hours, days, lifetime] = all(&store);
-    assert!((25..50).contains(&hours) && (days, lifetime) == (100, 101) && store.size().unwrap() <= max_bytes, "{hours}");
+    assert!((26..60).contains(&hours) && (days, lifetime) == (100, 101) && store.size().unwrap() <= max_bytes, "{hours}");
     maintain(&store, 0, NOW_MS, Vec::new());
     assert_eq!(all(&store), [25, 100, 101], "budgets need these");
 }
@@ -255,14 +280,14 @@ fn a_copy_of_another_store_keeps_what_only_this_one_has_and_a_damaged_one_change
     maintain(&theirs, u64::MAX, NOW_MS, Vec::new());
     theirs.insert(vec![one(3, 4)], NOW_MS).unwrap();
     ours.insert(vec![one(2, 2), one(4, 8)], NOW_MS).unwrap();
-    let dump = theirs.dump().unwrap();
+    let dump = dump(&theirs);
     let mut flipped = dump.clone();
     flipped[dump.len() / 2] ^= 1;
     for damaged in [&flipped[..], &dump[..dump.len() - 1], &[]] {
-        assert_eq!(ours.replace(damaged).unwrap_err().kind(), io::ErrorKind::InvalidData);
+        assert_eq!(ours.replace(&mut &*damaged).unwrap_err().kind(), io::ErrorKind::InvalidData);
     }
     assert_eq!(all(&ours), [10; 3]);
-    ours.replace(&dump).unwrap();
+    ours.replace(&mut &*dump).unwrap();
     ours.insert(vec![one(1, 1)], NOW_MS).unwrap();
     assert_eq!(all(&ours), [15; 3]);
 }
@@ -275,7 +300,7 @@ fn a_start_with_a_clock_that_is_ahead_deletes_nothing() {
     maintain(&store, u64::MAX, ahead_ms, Vec::new());
     maintain(&store, u64::MAX, NOW_MS, Vec::new());
     store.insert(vec![added(1, 1, vec![row(Period::Hour(HOUR - Retention::default().hours), "o", "k", 1)])], NOW_MS).unwrap();
-    let mut clock = tidegate_ledger::RetentionClock::new(store.maintained_ms(Retention::default()).unwrap().unwrap(), 0);
+    let mut clock = tidegate_ledger::RetentionClock::new(store.totals().unwrap().retained_ms(Retention::default()).unwrap(), 0);
     maintain(&store, u64::MAX, clock.now(ahead_ms, 1_000), Vec::new());
     assert_eq!(all(&store), [1; 3]);
 }
@@ -321,7 +346,7 @@ fn a_restore_takes_over_the_totals_of_a_server_and_leaves_those_of_a_mesh() {
         let edge = Some(UsageEdge { region: before.into(), name: name.into(), until_ms: NOW_MS, ..UsageEdge::default() });
         let rows = vec![in_region(before, "", 1), in_region(before, "ada", 1), in_region(after, "", 2), in_region(after, "ada", 2)];
         old.insert(vec![UsageBatch { edge, ..added(1, 1, rows) }], NOW_MS).unwrap();
-        new.stage(&mut &*old.dump().unwrap(), restoring).unwrap();
+        new.stage(&mut &*dump(&old), restoring).unwrap();
 
         for series in [Series::Hours, Series::Days, Series::Lifetime, Series::Users] {
             let counts = [None, Some(after.to_owned())].map(|region| requests(&new, series, Filter { region, ..Filter::default() }));

@@ -3,14 +3,14 @@
 //! Keys and owners change independently, so a key's account is put together when the key is used first after either has changed, and is
 //! kept with the key.
 
-use std::collections::HashMap;
-use std::sync::{Arc, Once};
+use std::collections::{HashMap, HashSet};
+use std::sync::{Arc, Once, Weak};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
 use tidegate_ledger::Fee;
-use tidegate_quota::{CommonNames, Limit, LimitSet, Shares, StoreDown, Subject, User};
+use tidegate_quota::{Bucket, CommonNames, Limit, LimitSet, Shares, StoreDown, Subject, User};
 
 use super::people::{Grant, OTHER_WORKSPACE, Person};
 use super::restrictions::OwnerPolicy;
@@ -86,8 +86,8 @@ pub(crate) struct Account {
     pub(super) rejection: Option<Box<Rejection>>,
     /// When the first of its person's grants expires or their claims lapse, in Unix seconds.
     grant_ends: Option<u64>,
-    /// What it was put together from.
-    owners: Arc<Owners>,
+    /// What it was put together from. The account of an idle key must not keep that in memory.
+    owners: Weak<Owners>,
 }
 
 /// What the tokens and personal keys of one person have in common.
@@ -189,6 +189,17 @@ impl Owners {
         let above = self.organisations.get(&mapped.organisation).filter(|above| Some(&*above.name) != organisation);
         (Some(&*mapped.name) != workspace && binds(mapped.into(), &mapped.rules, &mapped.limits))
             || above.is_some_and(|above| binds(above.into(), &above.rules, &above.limits))
+    }
+
+    /// The workspaces that `earlier` lacks, if nothing else differs that an account is made from.
+    pub(crate) fn added_workspaces(&self, earlier: &Self) -> Option<HashSet<&str>> {
+        let is_rest_same = self.organisations == earlier.organisations
+            && self.issuers == earlier.issuers
+            && self.rules == earlier.rules
+            && self.jurisdictions == earlier.jurisdictions
+            && self.restrictions == earlier.restrictions
+            && earlier.workspaces.iter().all(|(name, workspace)| self.workspaces.get(name) == Some(workspace));
+        is_rest_same.then(|| self.workspaces.keys().filter(|name| !earlier.workspaces.contains_key(*name)).map(String::as_str).collect())
     }
 
     /// Counts global limits against the `shares` that an earlier configuration has.
@@ -324,12 +335,23 @@ impl Account {
             limits,
             rejection: None,
             grant_ends,
-            owners: Arc::clone(owners),
+            owners: Arc::downgrade(owners),
         };
         if let Some(guardrails) = account.rules.as_ref().and_then(|rules| rules.guardrails.as_ref()) {
             guardrails.check_regions(&account.restrictions.preferences.data_regions, &owners.jurisdictions)?;
         }
         Ok(account)
+    }
+
+    /// The counters of its limits.
+    pub(crate) fn buckets(&self) -> impl Iterator<Item = &Arc<Bucket>> {
+        self.limits.iter().flat_map(|limits| limits.buckets(limits.select_all()))
+    }
+
+    /// Whether it has no counter that `earlier` lacks, and each has the same limit and the same spenders.
+    pub(crate) fn counts_like(&self, earlier: &Self) -> bool {
+        self.person.as_ref().map(|person| &person.spenders) == earlier.person.as_ref().map(|person| &person.spenders)
+            && self.buckets().all(|bucket| earlier.buckets().any(|other| other.key == bucket.key && other.limit == bucket.limit))
     }
 
     /// The account of nobody, without limits.
@@ -346,7 +368,7 @@ impl Account {
             person: None,
             rejection: None,
             grant_ends: None,
-            owners: Arc::clone(owners),
+            owners: Arc::downgrade(owners),
         }
     }
 
@@ -357,7 +379,7 @@ impl Account {
 
     /// Whether it was put together from these owners, and no grant in it has expired. That needs no control plane.
     pub(super) fn is_of(&self, owners: &Arc<Owners>) -> bool {
-        Arc::ptr_eq(&self.owners, owners) && self.grant_ends.is_none_or(|end| unix_seconds() < end)
+        self.owners.as_ptr() == Arc::as_ptr(owners) && self.grant_ends.is_none_or(|end| unix_seconds() < end)
     }
 }
 

@@ -151,6 +151,12 @@ impl Keys {
         self.by_id.iter().flat_map(|shard| shard.iter())
     }
 
+    /// The keys that `other` lacks, or has in another version. It reads only the shards that the two do not share.
+    pub(crate) fn not_in<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = &'a Arc<Principal>> {
+        let changed = self.by_id.iter().zip(&other.by_id).filter(|(ours, theirs)| !Arc::ptr_eq(ours, theirs));
+        changed.flat_map(|(ours, _)| ours.iter()).filter(|key| !other.by_id(&key.public_id).is_some_and(|same| Arc::ptr_eq(key, same)))
+    }
+
     /// How many keys there are.
     pub(crate) fn len(&self) -> usize {
         self.by_id.iter().map(|shard| shard.len()).sum()

@@ -56,7 +56,8 @@ pub(super) async fn of_keys(shared: &Shared, keys: Vec<String>) -> Result<Budget
 /// users and keys that are busiest on this edge.
 async fn top_users(shared: &Shared, owners: &HashSet<&Owner>) -> Result<Vec<Budget>> {
     let today = Filter { from: tidegate_ledger::Period::day_of(shared.clock.unix_millis()).number(), ..Filter::default() };
-    let rows = shared.spend.ledger.rollups().days(&today);
+    let question = tidegate_proto::v1::UsageQuestion::new(tidegate_proto::v1::RollupPeriod::Day, &today, &[Facet::Key]);
+    let rows = shared.spend.ledger.totals().query(&(&question).into(), shared.clock.unix_millis()).unwrap_or_default();
     let mut keys = Row::grouped(rows, &[Facet::Key]);
     keys.sort_by_key(|row| Reverse(row.totals.charged));
     let applies = |limits: &Arc<LimitSet>| {

@@ -1,10 +1,12 @@
 //! Usage totals: those of the region if it has a ledger, else those of this edge.
 
-use std::collections::BTreeSet;
+use std::io;
+use std::sync::Arc;
 
-use tidegate_admin::read::{Spender, UsageNames, UsagePeriod, UsageQuery, UsageReport, UsageScope};
+use tidegate_admin::read::{Spender, UsagePage, UsagePeriod, UsageQuery, UsageReport, UsageScope};
 use tidegate_admin::{AdminError, Result};
-use tidegate_ledger::{Filter, Period, Row};
+use tidegate_history::totals::{Question, Series};
+use tidegate_ledger::{Facet, Filter, Period, Row};
 
 use crate::shared::Shared;
 
@@ -12,14 +14,20 @@ pub(super) async fn report(shared: &Shared, query: &UsageQuery) -> Result<UsageR
     if query.by_person && shared.config.control.is_some() {
         return Err(AdminError::bad_request("only control nodes have totals per person"));
     }
-    let (scope, rows) = rows(shared, query).await?;
-    let keys = shared.access.keys.load();
-    let mut names = UsageNames::default();
-    for id in rows.iter().map(|row| &*row.facets.key).collect::<BTreeSet<_>>() {
-        names.keys.extend(keys.by_id(id).map(|key| (id.to_owned(), key.name.to_string())));
-        names.people.extend(Spender::of_token(id).map(|person| (id.to_owned(), person)));
-    }
-    Ok(UsageReport::new(query, &shared.region, scope, rows, &names))
+    let (scope, rows) = rows(shared, &query.with_keys()).await?;
+    let mut page = UsagePage::new(query, usize::MAX);
+    page.add(rows, Spender::of_token);
+    let keys = shared.access.keys.load_full();
+    let key_names = page.keys().into_iter().filter_map(|id| Some((id.clone(), keys.by_id(&id)?.name.to_string()))).collect();
+    Ok(page.into_report(&shared.region, scope, &key_names).with_deleted(deleted_before(shared, query)?))
+}
+
+/// The first period that is kept, if the query's result may lack deleted usage from before it.
+pub(super) fn deleted_before(shared: &Shared, query: &UsageQuery) -> Result<Option<Period>> {
+    let mut question = question_of(query);
+    // Redis has no monthly totals, and keeps hours and days as long as this edge does.
+    question.by_period |= query.scope == UsageScope::Region && shared.spend.totals.region().is_some();
+    shared.spend.ledger.totals().deleted_before(&question, shared.clock.unix_millis()).map_err(unreadable)
 }
 
 /// The rows that pass the query's filter, not yet grouped, and whose they are.
@@ -37,11 +45,15 @@ pub(super) async fn rows(shared: &Shared, query: &UsageQuery) -> Result<(UsageSc
     let filter = &Filter { key: query.filter.key.clone().filter(|key| keys.by_id(key).is_some()), ..query.filter.clone() };
     let is_hourly = query.period == UsagePeriod::Hour;
     let Some(region) = shared.spend.totals.region().filter(|_| query.scope == UsageScope::Region) else {
-        let rows = if is_hourly { shared.spend.ledger.rollups().hours(filter) } else { shared.spend.ledger.rollups().days(filter) };
-        return Ok((UsageScope::Edge, wanted(rows)));
+        let mut question = Question { filter: filter.clone(), ..question_of(query) };
+        question.by.extend(query.filter.key.is_some().then_some(Facet::Key));
+        let totals = Arc::clone(shared.spend.ledger.totals());
+        let now_ms = shared.clock.unix_millis();
+        let rows = tidegate_runtime::spawn_blocking(move || totals.query(&question, now_ms)).await.map_err(io::Error::other);
+        return Ok((UsageScope::Edge, wanted(rows.flatten().map_err(unreadable)?)));
     };
     let now = shared.clock.unix_millis();
-    let retention = shared.config.ledger.retention();
+    let retention = shared.spend.ledger.totals().retention();
     let (this, kept) = match query.period {
         UsagePeriod::Hour => (Period::hour_of(now).number(), retention.hours),
         UsagePeriod::Day | UsagePeriod::All => (Period::day_of(now).number(), retention.days),
@@ -53,4 +65,13 @@ pub(super) async fn rows(shared: &Shared, query: &UsageQuery) -> Result<(UsageSc
         AdminError::unavailable("store_unavailable", format!("{error}; `scope=edge` asks for what this edge alone has served"))
     })?;
     Ok((UsageScope::Region, wanted(rows)))
+}
+
+fn question_of(query: &UsageQuery) -> Question {
+    let series = if query.period == UsagePeriod::Hour { Series::Hours } else { Series::Days };
+    Question { series, filter: query.filter.clone(), by: query.by.clone(), by_period: query.period != UsagePeriod::All }
+}
+
+fn unreadable(error: io::Error) -> AdminError {
+    AdminError::unavailable("store_unavailable", format!("cannot read this edge's usage totals: {error}"))
 }

@@ -6,9 +6,8 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
 use prost::Message;
-use tidegate_journal::checkpoint::{self, Requests};
+use tidegate_journal::checkpoint::{self, Checkpoint};
 use tidegate_journal::disk::Disk;
 use tidegate_journal::entry::{self, Beginning};
 use tidegate_journal::frame;
@@ -16,8 +15,9 @@ use tidegate_journal::metrics::{Dropped, LedgerMetrics};
 use tidegate_journal::progress::Progress;
 use tidegate_journal::recover::{self, Recovered};
 use tidegate_journal::segment::{Directory, Position};
+use tidegate_journal::totals::OwnTotals;
 use tidegate_journal::usage::Unsent;
-use tidegate_ledger::{Charge, ClientCharge, Ending, Money, RetentionClock, RunningTotals};
+use tidegate_ledger::{Charge, ClientCharge, Ending, Money, RetentionClock};
 use tidegate_proto::v1::journal_entry::Entry;
 use tidegate_proto::v1::{Begun as BegunEntry, Delivered as DeliveredEntry, GenerationRecord, JournalEntry};
 use tidegate_quota::{Gate, Settlement};
@@ -39,7 +39,7 @@ pub(super) struct Writer {
     batches: Arc<Batches>,
     /// The empty batch that each thread gets in exchange for its own.
     empty: [Batch; LANES],
-    running: Arc<Mutex<RunningTotals>>,
+    totals: Arc<OwnTotals>,
     metrics: LedgerMetrics,
     gate: Arc<Gate>,
     progress: Arc<Progress>,
@@ -62,7 +62,7 @@ pub(super) struct Writer {
     after: Vec<PendingSettlement>,
     checked: Instant,
     summed: Instant,
-    /// Something was counted since the checkpoint file was written.
+    /// Something was counted since the last checkpoint.
     changed: bool,
 }
 
@@ -79,7 +79,7 @@ impl Open {
 
 /// What becomes of the notes, for the rest of the edge to read.
 pub(super) struct Results {
-    pub(super) running: Arc<Mutex<RunningTotals>>,
+    pub(super) totals: Arc<OwnTotals>,
     pub(super) progress: Arc<Progress>,
     pub(super) unsent: Option<Arc<Unsent>>,
 }
@@ -94,15 +94,15 @@ impl Writer {
         gate: Arc<Gate>,
     ) -> Self {
         let now = Instant::now();
-        let Results { running, progress, unsent } = results;
-        let safe_ms = running.lock().rollups().complete_until(config.retention()).unwrap_or(u64::MAX);
+        let Results { totals, progress, unsent } = results;
+        let safe_ms = totals.retained_ms().unwrap_or(u64::MAX);
         Self {
             retention_clock: RetentionClock::new(safe_ms.min(clock.unix_millis()), clock.micros() / 1_000),
             config: config.clone(),
             clock,
             batches,
             empty: std::array::from_fn(|_| Batch::default()),
-            running,
+            totals,
             metrics,
             gate,
             progress,
@@ -159,7 +159,7 @@ impl Writer {
                 };
                 ended.extend(reservation_of(&held.reservation).map(settled));
             }
-            self.running.lock().add(&generation);
+            self.totals.add(&generation);
         }
         if !self.buffer.is_empty()
             && let Some(disk) = &mut self.disk
@@ -209,9 +209,12 @@ impl Writer {
 
     /// Takes what every thread has left; false when there was nothing.
     fn fetch(&mut self) -> bool {
-        if let Some(unsent) = self.unsent.as_ref().filter(|unsent| self.disk.is_none() && !self.hands_over && unsent.is_accepted()) {
-            unsent.begin_in_memory(self.running.lock().rollups().rows().collect());
-            self.hands_over = true;
+        if let Some(unsent) = self.unsent.clone().filter(|unsent| self.disk.is_none() && !self.hands_over && unsent.is_accepted()) {
+            self.write_checkpoint(true);
+            if let Ok((_, rows)) = self.totals.saved() {
+                unsent.begin_in_memory(rows);
+                self.hands_over = true;
+            }
         }
         let mut any = false;
         for lane in 0..LANES {
@@ -245,7 +248,7 @@ impl Writer {
         if records > 0 {
             self.changed = true;
             // Added at once: records that waited for the end of their group would be most of the memory that this thread reads.
-            self.running.lock().take(&mut batch.totals);
+            self.totals.take(&mut batch.totals);
             for (ending, count) in Ending::ALL.iter().zip(std::mem::take(&mut batch.endings)) {
                 if count > 0 {
                     self.metrics.records.with_label_values(&[ending.as_str()]).inc_by(count);
@@ -383,7 +386,9 @@ impl Writer {
         let now_ms = self.clock.unix_millis();
         let expiry_ms = self.retention_clock.now(now_ms, self.clock.micros() / 1_000);
         let Some(disk) = &mut self.disk else {
-            self.running.lock().rollups().expire(self.config.retention(), expiry_ms);
+            if let Err(error) = self.totals.save(self.totals.seal(), &Checkpoint::default(), expiry_ms) {
+                tracing::error!(%error, "cannot add up this edge's usage in memory; set `ledger.directory`");
+            }
             self.changed = false;
             self.gate.store().finalize_settlements(REPEATED_WITHIN);
             return;
@@ -392,19 +397,16 @@ impl Writer {
             return;
         }
         let open = || self.open.values();
-        let requests = Requests {
+        let checkpoint = Checkpoint {
             open: open().map(|open| begun(&open.begun.opening)).collect(),
             delivered: open().filter_map(delivered).collect(),
             holding: open().flat_map(|open| open.begun.holding.iter().cloned()).collect(),
             unsettled: self.unsettled.iter().map(|(_, record)| record.clone()).collect(),
+            ..checkpoint::at(disk.position(), now_ms)
         };
-        let bytes = {
-            let mut running = self.running.lock();
-            let rollups = running.rollups();
-            rollups.expire(self.config.retention(), expiry_ms);
-            checkpoint::encode(rollups, requests, disk.position(), now_ms)
-        };
-        if disk.write_checkpoint(bytes) {
+        let totals = Arc::clone(&self.totals);
+        let seal = totals.seal();
+        if disk.write_checkpoint(Box::new(move || totals.save(seal, &checkpoint, expiry_ms))) {
             self.changed = false;
             self.gate.store().finalize_settlements(REPEATED_WITHIN);
         }

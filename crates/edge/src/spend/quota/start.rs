@@ -6,7 +6,9 @@ use std::sync::Arc;
 
 use tidegate_journal::region::{RegionLedger, owner_of};
 use tidegate_journal::segment::Directory;
-use tidegate_ledger::{Facet, Filter, Period as SumPeriod, Retention, Rollups, Row, RunningTotals, UsageTotals};
+use tidegate_journal::totals::OwnTotals;
+use tidegate_journal::usage::Import;
+use tidegate_ledger::{Facet, Filter, Period as SumPeriod, Retention, Row, UsageTotals};
 use tidegate_proto::v1::UsageQuestion;
 use tidegate_quota::{
     Bucket, Funding, Limit, MemoryStore, Meter, Period, QuotaStore, RedisOptions, RedisStore, Scope, SpentEntry, StoreError, SystemClock,
@@ -14,7 +16,8 @@ use tidegate_quota::{
 };
 use tonic::Status;
 
-use crate::active_config::auth::{Account, Keys, Principal};
+use super::Restored;
+use crate::active_config::auth::{Account, Principal};
 use crate::active_config::state::RoutingState;
 use crate::config::{QuotaConfig, StoreConfig};
 use crate::spend::ledger::micro_dollars;
@@ -40,7 +43,7 @@ const RATES: &str = "rates";
 /// Where to read what was spent.
 pub(crate) struct Spent<'a> {
     /// By this edge.
-    pub(crate) own: &'a parking_lot::Mutex<RunningTotals>,
+    pub(crate) own: &'a OwnTotals,
     /// By every edge of the region, where there is such a ledger.
     pub(crate) region: Option<&'a RegionLedger>,
     /// How far back the region's totals go.
@@ -65,24 +68,18 @@ pub(crate) enum Bound {
     AllCounters,
 }
 
-/// The counters that were restored, each with the limit that it had then.
-pub(crate) type Restored = HashMap<Arc<str>, Arc<Bucket>>;
 /// Raises the counters of these budgets to what the ledger's totals say, and opens organisations with prepaid credits. Never lowers one, so
 /// that it may be done at any time: after a start, when a new configuration declares new limits, and after the store may have lost
 /// something. Whatever `due` includes must be settled with the store already, or it counts twice. An organisation whose totals cannot be
 /// read stays as it is.
 /// Returns the counters that were not raised.
-pub(crate) async fn restore(store: &dyn QuotaStore, due: Budgets, spent: &Spent<'_>, now_us: u64) -> Vec<Arc<str>> {
+pub(crate) async fn restore(store: &dyn QuotaStore, budgets: &Budgets, spent: &Spent<'_>, now_us: u64) -> Vec<Arc<str>> {
     let mut failed = Vec::new();
-    for (organisation, due) in due.0 {
-        let counters: Vec<Arc<str>> = due.iter().map(|due| Arc::clone(&due.entry.bucket.key)).collect();
-        let known = match spent.region {
-            Some(region) => raise(region, spent, due, now_us).await,
-            None => Ok(due.into_iter().map(|due| due.entry).collect()),
-        };
-        let restored = match known {
+    let region = if budgets.has_mesh { None } else { spent.region };
+    for (organisation, due) in &budgets.by_organisation {
+        let restored = match raise(region, spent, due, now_us).await {
             Ok(entries) => {
-                store.restore(&organisation, &entries).await.inspect(|()| entries.iter().for_each(|entry| entry.bucket.review_share()))
+                store.restore(organisation, &entries).await.inspect(|()| entries.iter().for_each(|entry| entry.bucket.review_share()))
             }
             Err(error) => Err(error),
         };
@@ -90,7 +87,7 @@ pub(crate) async fn restore(store: &dyn QuotaStore, due: Budgets, spent: &Spent<
             if failed.is_empty() {
                 tracing::warn!(%error, %organisation, "cannot restore earlier spend to the quota store yet");
             }
-            failed.extend(counters);
+            failed.extend(due.iter().map(|due| Arc::clone(&due.entry.bucket.key)));
         }
     }
     failed
@@ -99,7 +96,11 @@ pub(crate) async fn restore(store: &dyn QuotaStore, due: Budgets, spent: &Spent<
 /// Budgets' counters by organisation, with what is known to be spent. Organisations without use are there as well: a store has to hear that
 /// nothing was spent before it lends them anything.
 #[derive(Default)]
-pub(crate) struct Budgets(BTreeMap<Arc<str>, Vec<Due>>);
+pub(crate) struct Budgets {
+    by_organisation: BTreeMap<Arc<str>, Vec<Due>>,
+    /// They are raised to the totals on control nodes. The region's ledger is then not read: it has no index, and only adds the last 2 s.
+    pub(crate) has_mesh: bool,
+}
 
 /// A counter, and which totals say what it should be.
 struct Due {
@@ -117,30 +118,32 @@ struct Part {
     filter: Filter,
 }
 
-/// The budgets that are not among `restored` with their present periods, with what this edge's totals say; and all budgets.
-pub(crate) fn budgets(keys: &Keys, spent: &Spent<'_>, restored: &Restored, now_us: u64) -> (Budgets, Restored) {
+/// The budgets of these keys, and of what `spent` names, that are not among `restored` with their present periods. They have what this edge's
+/// totals say. `restored` gets all of them.
+pub(crate) fn budgets<'k>(
+    keys: impl Iterator<Item = &'k Arc<Principal>>,
+    spent: &Spent<'_>,
+    restored: &mut Restored,
+    now_us: u64,
+) -> Budgets {
     let mut all = Budgets::default();
-    let mut seen = Restored::new();
-    let mut since = |bucket: &Arc<Bucket>, period: Period| {
-        let earlier = restored.get(&bucket.key).map(|earlier| earlier.limit.period(now_us, period.window));
-        let is_new = seen.insert(Arc::clone(&bucket.key), Arc::clone(bucket)).is_none() && earlier != Some(period);
-        is_new.then(|| earlier.map_or(period.start, |earlier| earlier.start.min(period.start)))
-    };
+    let mut since = |bucket: &Arc<Bucket>, period: Period| restored.add(bucket, period, now_us);
     let shadows = spent.state.experiments.iter().filter_map(|one| Some(one.payer(one.config.shadow.as_ref()?.budget))).collect::<Vec<_>>();
     let own = spent
         .probing
         .iter()
         .chain(shadows.iter().map(|payer| &**payer))
-        .map(|principal| (principal, principal.resolve(&spent.state.owners)));
-    let of_keys = keys.accounts(&spent.state.owners).chain(own).map(|(principal, account)| (principal.counted_as(), account));
-    for (key, account) in of_keys.chain(spent.users.iter().map(|(key, account)| (key, Arc::clone(account)))) {
-        all.add(key, &account, spent, now_us, &mut since);
+        .map(|principal| (Arc::clone(principal.counted_as()), principal.resolve(&spent.state.owners)));
+    let of_keys = keys.map(|principal| (principal.counted_as(), principal.resolve(&spent.state.owners)));
+    let of_keys = of_keys.map(|(key, account)| (Arc::clone(key), account)).chain(own);
+    for (key, account) in of_keys.chain(spent.users.iter().cloned()) {
+        all.add(&key, &account, spent, now_us, &mut since);
     }
     // A region keeps its part of credits before anybody has used them there.
     for account in spent.state.owners.prepaid() {
         all.add("", &account, spent, now_us, &mut |bucket, period| bucket.limit.is_prepaid().then(|| since(bucket, period))?);
     }
-    (all, seen)
+    all
 }
 
 /// For a budget that is wanted, the time from which its spend counts.
@@ -194,34 +197,33 @@ impl Budgets {
             let mut due = Due { entry: SpentEntry { bucket: Arc::clone(bucket), period, used: 0 }, window, since_us, parts };
             let counted = Counted::of(limit, spent);
             let own = |part: &Part| {
-                let mut totals = spent.own.lock();
-                let mut read = |span| own_totals(totals.rollups(), &part.filter, &counted, span);
+                let read = |span| {
+                    let rows = spent.own.query(&(&counted.question(&part.filter, span)).into(), now_us / 1_000);
+                    counted.sum(rows.inspect_err(|error| tracing::warn!(%error, "cannot read this edge's usage totals")).iter().flatten())
+                };
                 let (whole, before) = due.spans(&part.filter, spent, now_us);
                 counted.amount(read(whole), before.map(read))
             };
             due.entry.used = due.parts.iter().filter(|part| part.filter.user.is_none()).map(own).sum();
-            self.0.entry(Arc::clone(&limits.subject().organisation)).or_default().push(due);
+            self.by_organisation.entry(Arc::clone(&limits.subject().organisation)).or_default().push(due);
         }
     }
 
     /// The counters of these budgets.
     pub(crate) fn counters(&self) -> impl Iterator<Item = &Arc<str>> {
-        self.0.values().flatten().map(|due| &due.entry.bucket.key)
+        self.by_organisation.values().flatten().map(|due| &due.entry.bucket.key)
     }
 
     /// The most that any of them has spent, also by the region's totals.
     pub(crate) async fn most_spent(self, spent: &Spent<'_>, now_us: u64) -> Result<Option<u64>, StoreError> {
-        let due: Vec<Due> = self.0.into_values().flatten().collect();
-        let entries = match spent.region {
-            Some(region) => raise(region, spent, due, now_us).await?,
-            None => due.into_iter().map(|due| due.entry).collect(),
-        };
+        let due: Vec<Due> = self.by_organisation.into_values().flatten().collect();
+        let entries = raise(spent.region, spent, &due, now_us).await?;
         Ok(entries.iter().map(|entry| entry.used).max())
     }
 
     /// Leaves out the organisations with prepaid credits, which a store that has lost their counters then keeps shut.
     pub(crate) fn remove_prepaid(&mut self) {
-        self.0.retain(|_, due| due.iter().all(|due| due.entry.bucket.limit.funding != Funding::Prepaid));
+        self.by_organisation.retain(|_, due| due.iter().all(|due| due.entry.bucket.limit.funding != Funding::Prepaid));
     }
 
     /// Raises the budgets to what control nodes have of `region`, which includes edges that are gone. False, with the rest left as it is, when that
@@ -230,12 +232,10 @@ impl Budgets {
         // Without Redis, each edge has an allocation of its own of a global budget, and must count only what it has spent itself.
         let is_of_all_regions = |due: &Due| spent.bound == Bound::AllCounters && due.entry.bucket.is_shared();
         let is_asked = |due: &&mut Due| mesh.counts_region || !due.entry.bucket.is_shared() || is_of_all_regions(due);
-        let mut all: Vec<&mut Due> = self.0.values_mut().flatten().filter(is_asked).collect();
-        let question = |due: &Due, filter: &Filter, (first, last): Span| {
+        let mut all: Vec<&mut Due> = self.by_organisation.values_mut().flatten().filter(is_asked).collect();
+        let question = |due: &Due, filter: &Filter, span: Span| {
             let region = (!is_of_all_regions(due)).then(|| mesh.region.to_owned());
-            let is_everything = Counted::of(&due.entry.bucket.limit, spent).is_everything();
-            let by: &[Facet] = if is_everything { &[] } else { &[Facet::Model, Facet::Provider] };
-            UsageQuestion::new(first.into(), &Filter { from: first.number(), until: last.number() + 1, region, ..filter.clone() }, by)
+            Counted::of(&due.entry.bucket.limit, spent).question(&Filter { region, ..filter.clone() }, span)
         };
         let parts: Vec<(usize, usize)> =
             all.iter().enumerate().flat_map(|(at, due)| (0..due.parts.len()).map(move |part| (at, part))).collect();
@@ -262,6 +262,7 @@ impl Budgets {
                 entry.used = entry.used.max(sums[*at]);
             }
         }
+        self.has_mesh = mesh.totals.unsent().import() == Import::Done;
         Ok(true)
     }
 }
@@ -277,12 +278,14 @@ pub(crate) struct MeshRegion<'a> {
 }
 
 /// Each may take two questions.
-const ASKED_AT_ONCE: usize = 100;
+const ASKED_AT_ONCE: usize = 500;
 
 /// The entries of these counters, raised to what the region's totals say where that is more.
-async fn raise(region: &RegionLedger, spent: &Spent<'_>, due: Vec<Due>, now_us: u64) -> Result<Vec<SpentEntry>, StoreError> {
+async fn raise(region: Option<&RegionLedger>, spent: &Spent<'_>, due: &[Due], now_us: u64) -> Result<Vec<SpentEntry>, StoreError> {
+    let Some(region) = region else { return Ok(due.iter().map(|due| due.entry.clone()).collect()) };
+    let oldest = SumPeriod::Day(SumPeriod::day_of(now_us / 1_000).number().saturating_sub(spent.retention.days));
     // Limits of one organisation read the same totals.
-    let mut read: HashMap<(String, Span), Vec<Row>> = HashMap::new();
+    let mut read: HashMap<(String, Span), RegionRows> = HashMap::new();
     let mut entries = Vec::with_capacity(due.len());
     for due in due {
         let counted = Counted::of(&due.entry.bucket.limit, spent);
@@ -291,10 +294,11 @@ async fn raise(region: &RegionLedger, spent: &Spent<'_>, due: Vec<Due>, now_us: 
             let (whole, before) = due.spans(filter, spent, now_us);
             for span in [Some(whole), before].into_iter().flatten() {
                 if let Entry::Vacant(place) = read.entry((owner.clone(), span)) {
-                    place.insert(region.between(owner, span.0, span.1).await?);
+                    let first = if matches!(span.0, SumPeriod::Day(_)) { span.0.max(oldest) } else { span.0 };
+                    place.insert(RegionRows::new(region.between(owner, first, span.1).await?));
                 }
             }
-            let totals = |span| counted.sum(read[&(owner.clone(), span)].iter().filter(|row| filter.wants(row)));
+            let totals = |span| counted.sum(read[&(owner.clone(), span)].matching(filter));
             sum += counted.amount(totals(whole), before.map(totals));
         }
         entries.push(SpentEntry { used: due.entry.used.max(sum), ..due.entry.clone() });
@@ -302,19 +306,44 @@ async fn raise(region: &RegionLedger, spent: &Spent<'_>, due: Vec<Due>, now_us: 
     Ok(entries)
 }
 
+/// The totals of one owner in the region's ledger, with the positions of each key's and each workspace's rows.
+struct RegionRows {
+    rows: Vec<Row>,
+    positions: HashMap<(Facet, Arc<str>), Vec<usize>>,
+}
+
+impl RegionRows {
+    fn new(rows: Vec<Row>) -> Self {
+        let mut positions = HashMap::<_, Vec<_>>::new();
+        for (at, row) in rows.iter().enumerate() {
+            for facet in [Facet::Key, Facet::Workspace] {
+                positions.entry((facet, Arc::clone(row.facets.get(facet)))).or_default().push(at);
+            }
+        }
+        Self { rows, positions }
+    }
+
+    fn matching<'a>(&'a self, filter: &'a Filter) -> impl Iterator<Item = &'a Row> {
+        let indexed = [Facet::Key, Facet::Workspace].into_iter().find_map(|facet| Some((facet, filter.name(facet)?.into())));
+        // The region's ledger has no end users.
+        let all = if indexed.is_none() && filter.user.is_none() { 0..self.rows.len() } else { 0..0 };
+        let some = indexed.and_then(|name| self.positions.get(&name)).into_iter().flatten().copied();
+        all.chain(some).map(|at| &self.rows[at]).filter(|row| filter.wants(row))
+    }
+}
+
 /// The first and the last of some totals.
 type Span = (SumPeriod, SumPeriod);
 
 impl Due {
     /// The totals that its period is made of, and the hours of their first day that were before the period. A total of one model, provider or
-    /// end user goes back as far as days are kept.
+    /// end user is made of all months.
     fn spans(&self, filter: &Filter, spent: &Spent<'_>, now_us: u64) -> (Span, Option<Span>) {
         let limit = &self.entry.bucket.limit;
         let today = SumPeriod::day_of(now_us / 1_000);
         if self.window == Window::Total {
             let is_whole = limit.model.is_none() && limit.provider.is_none() && filter.user.is_none();
-            let oldest = SumPeriod::Day(today.number().saturating_sub(spent.retention.days));
-            return (if is_whole { (SumPeriod::Total, SumPeriod::Total) } else { (oldest, today) }, None);
+            return (if is_whole { (SumPeriod::Total, SumPeriod::Total) } else { (SumPeriod::Day(0), today) }, None);
         }
         spans_since(self.since_us / 1_000, now_us / 1_000, spent.retention, spent.bound)
     }
@@ -331,15 +360,6 @@ fn spans_since(start_ms: u64, now_ms: u64, retention: Retention, bound: Bound) -
         return ((SumPeriod::Day(first_day.number() + 1), today), None);
     }
     ((first_day, today), (first_hour > midnight).then(|| (SumPeriod::Hour(midnight), SumPeriod::Hour(first_hour - 1))))
-}
-
-fn own_totals(rollups: &Rollups, filter: &Filter, counted: &Counted<'_>, (first, last): Span) -> UsageTotals {
-    let within = Filter { from: first.number(), until: last.number() + 1, ..filter.clone() };
-    match first {
-        SumPeriod::Total => rollups.total(filter),
-        SumPeriod::Day(_) => counted.sum(rollups.days(&within).iter()),
-        SumPeriod::Hour(_) => counted.sum(rollups.hours(&within).iter()),
-    }
 }
 
 /// What a budget counts of the totals.
@@ -366,8 +386,11 @@ impl<'a> Counted<'a> {
         }
     }
 
-    fn is_everything(&self) -> bool {
-        self.limit.model.is_none() && self.providers.is_none() && self.free.is_none()
+    /// Asks for the rows that it needs of a span.
+    fn question(&self, filter: &Filter, (first, last): Span) -> UsageQuestion {
+        let is_everything = self.limit.model.is_none() && self.providers.is_none() && self.free.is_none();
+        let by: &[Facet] = if is_everything { &[] } else { &[Facet::Model, Facet::Provider] };
+        UsageQuestion::new(first.into(), &Filter { from: first.number(), until: last.number() + 1, ..filter.clone() }, by).summed()
     }
 
     fn sum<'r>(&self, rows: impl Iterator<Item = &'r Row>) -> UsageTotals {

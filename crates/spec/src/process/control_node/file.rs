@@ -184,7 +184,7 @@ pub struct UsageSettings {
     /// How long hourly totals are kept.
     #[default(default_keep_hours())]
     pub keep_hours: Duration,
-    /// How long daily totals are kept. Totals per key since the beginning are kept forever.
+    /// How long daily totals are kept. Monthly totals are kept forever.
     #[default(default_keep_days())]
     pub keep_days: Duration,
 }

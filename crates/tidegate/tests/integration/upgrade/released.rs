@@ -2,11 +2,14 @@
 //!
 //! `bash .ci/test upgrade` builds it, and names it in `TIDEGATE_PREVIOUS`.
 
+use std::fs;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, RwLock};
+use tidegate_journal::segment;
 use tidegate_testkit::wait::blocking::until;
 
 use super::mesh::{EDGES, Mesh, current};
@@ -106,6 +109,36 @@ fn the_previous_binary_starts_on_an_edge_s_data_without_a_control_node() {
         mesh.start(edge, &previous());
         assert_eq!(mesh.chat(edge, &later), 200, "{edge}");
         until(format_args!("both requests in the totals of {edge}"), || mesh.usage(edge)["requests"] == 2);
+    }
+}
+
+#[test]
+#[ignore = "needs the previous release: bash .ci/test upgrade"]
+fn a_standalone_edge_keeps_its_usage_over_an_upgrade_and_a_rollback_without_its_journal() {
+    const KEY: &str = "tg_test_0123456789_key-of-the-rollback-test";
+    let mesh = Mesh::prepare(0);
+    let edge = "edge-2";
+    let process = fs::read_to_string(mesh.path("edge-2.yaml")).unwrap();
+    let providers = fs::read_to_string(mesh.path("mesh.yaml")).unwrap().replace("env:PROVIDER_KEY", "file:provider-key");
+    mesh.write("provider-key", "made-up");
+    let keys = format!("keys: {{app: {{organisation: acme, digest: \"blake3:{}\"}}}}", blake3::hash(KEY.as_bytes()).to_hex());
+    mesh.write("edge-2.yaml", &format!("{}{providers}{keys}\n", process.split("control:").next().unwrap()));
+
+    let previous = previous();
+    for (binary, served) in [&previous, current(), &previous, current()].into_iter().zip(1..) {
+        mesh.start(edge, binary);
+        assert_eq!(mesh.chat(edge, KEY), 200);
+        until(format_args!("{served} requests in the totals"), || mesh.usage(edge)["requests"] == served);
+        mesh.stop(edge, "TERM");
+        if binary == current() {
+            let mut command = Command::new(binary);
+            assert!(command.args(["edge", "--prepare-rollback", "--config"]).arg(mesh.path("edge-2.yaml")).status().unwrap().success());
+        }
+        // As after `ledger.keep`.
+        let directory = mesh.path("data/edge-2/ledger");
+        for number in segment::numbers(&directory).unwrap() {
+            fs::remove_file(segment::path(&directory, number)).unwrap();
+        }
     }
 }
 

@@ -51,6 +51,40 @@ fn credits_stay_spent_after_the_loss_of_redis_of_all_edges_and_of_both() {
 }
 
 #[test]
+fn without_redis_a_spent_budget_holds_from_the_first_request_after_a_kill() {
+    let mesh = Mesh::prepare(1);
+    mesh.write("policy.json", r#"{"limits": [{"spend_per_month": 0.001}], "on_store_down": "closed"}"#);
+    let key = mesh.install(current(), 1);
+    let edge = "edge-2";
+    let mut served = 0;
+    until("the budget to run out", || {
+        let status = mesh.chat(edge, &key);
+        served += u64::from(status == 200);
+        status == 402
+    });
+    until("the usage on the control node", || requests(&mesh, 1, "") == served);
+    // The edge saves its keys when it stops.
+    mesh.stop(edge, "TERM");
+    mesh.start(edge, current());
+
+    for (has_control, has_ledger, expected) in [(true, true, 402), (false, true, 402), (true, false, 402), (false, false, 503)] {
+        mesh.stop(edge, "KILL");
+        if !has_ledger {
+            fs::remove_dir_all(mesh.path("data/edge-2/ledger")).unwrap();
+        }
+        if !has_control {
+            mesh.stop("control-1", "TERM");
+        }
+        mesh.start(edge, current());
+        assert_eq!(mesh.chat(edge, &key), expected, "control node: {has_control}, ledger: {has_ledger}");
+        if !has_control {
+            mesh.start("control-1", current());
+            until("the edge to get its budgets", || mesh.chat(edge, &key) == 402);
+        }
+    }
+}
+
+#[test]
 fn a_restart_of_redis_without_its_data_fails_no_request_of_a_prepaid_key() {
     let mesh = Mesh::prepare(1);
     mesh.write("mesh.yaml", &fs::read_to_string(mesh.path("mesh.yaml")).unwrap().replace("acme: {}", "acme: {credits: 50}"));
