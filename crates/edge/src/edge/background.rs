@@ -9,6 +9,7 @@ use tidegate_runtime::ops::Readiness;
 use crate::alerts::{unusual_spend, webhooks};
 use crate::api::operations::EdgeSource;
 use crate::config::ControlLinkConfig;
+use crate::health::uptime_file;
 use crate::mesh::control_link::{Attached, ControlServices, Link, Offload};
 use crate::mesh::{observing, probing, quality, quota_restore, shares, usage};
 use crate::providers::issuer_keys::FirstFetch;
@@ -101,6 +102,12 @@ impl Background<'_> {
     /// Watches the health of endpoints, and keeps the counters of budgets at what was spent.
     pub(super) fn watch(&self) {
         let Self { shared, workers, tasks, .. } = *self;
+        if shared.config.control.is_none()
+            && let Some(directory) = &shared.config.ledger.directory
+        {
+            shared.health.uptime.resume(uptime_file::load(directory));
+            tasks.spawn("uptime-file", uptime_file::keep(Arc::clone(shared), directory.clone(), tasks.shutdown().clone()));
+        }
         tasks.spawn("observers", observing::run(Arc::clone(shared), tasks.shutdown().clone()));
         tasks.spawn("host-checks", probing::reach::run(Arc::clone(shared), tasks.shutdown().clone()));
         tasks.spawn("probes", probing::run(Arc::clone(shared), Arc::clone(workers), tasks.shutdown().clone()));

@@ -227,6 +227,11 @@ impl Uptime {
     pub(crate) fn archive(&self) -> Archive {
         self.0.lock().archive.clone()
     }
+
+    /// Continues the report of an earlier process.
+    pub(crate) fn resume(&self, archive: Archive) {
+        self.0.lock().archive = archive;
+    }
 }
 
 impl Records {
