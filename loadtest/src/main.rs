@@ -1,13 +1,15 @@
 //! Black-box benchmarks of Tidegate and of the programs that could replace it.
 //!
 //! One binary holds everything a measurement needs: the upstream (`mock`), two relays that mark what is possible (`floor`,
-//! `raw`), the load generator (`run`) and the whole comparison (`compare`). It runs Tidegate as a binary. Only `scale`, which plays
-//! edges to real control nodes, uses crates of Tidegate, for their messages.
+//! `raw`), the load generator (`run`) and the whole comparison (`compare`). It runs Tidegate as a binary. Only `scale` and `company`, which play
+//! edges to real control nodes, use crates of Tidegate, for their messages.
 //! Everything runs on loopback addresses; method and figures are in `docs/internals/performance.md`.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod backup;
 mod body;
+mod company;
 mod compare;
 mod console;
 mod dialect;
@@ -16,6 +18,7 @@ mod floor;
 mod histogram;
 mod http1;
 mod interrupt;
+mod issuer;
 mod load;
 mod loopback;
 mod mock;
@@ -71,8 +74,8 @@ enum Command {
     Scale(scale::Arguments),
     /// Measure how much usage one control node can store, and what a row costs: the figures of docs/internals/scaling.md.
     Usage(scale::usage::Arguments),
-    /// Measure the CPU and size of each page of the console, with a long usage history: the figures of docs/internals/console.md.
-    Console(scale::pages::Arguments),
+    /// Time every console page, admin route and CLI command for a large company with a year of usage, and print the worst first.
+    Company(company::Arguments),
 }
 
 fn main() -> ExitCode {
@@ -86,7 +89,7 @@ fn main() -> ExitCode {
         Command::Instructions(arguments) => interrupt::listen().and_then(|()| compare::instructions::run(&arguments)),
         Command::Scale(arguments) => interrupt::listen().and_then(|()| scale::run(&arguments)),
         Command::Usage(arguments) => interrupt::listen().and_then(|()| scale::usage::run(&arguments)),
-        Command::Console(arguments) => interrupt::listen().and_then(|()| scale::pages::run(&arguments)),
+        Command::Company(arguments) => interrupt::listen().and_then(|()| company::run(&arguments)),
         Command::Compare(arguments) => interrupt::listen().and_then(|()| compare::run(&arguments)),
     };
     match outcome {

@@ -86,6 +86,31 @@ impl Times {
     }
 }
 
+/// CPU time of the children that this process has waited for, in whole ticks.
+pub(crate) fn cpu_of_children() -> Duration {
+    let stat = fs::read_to_string("/proc/self/stat").ok().and_then(|line| Stat::parse(&line));
+    ticks(stat.map_or(0, |stat| stat.waited_ticks))
+}
+
+/// A figure of `/proc/<pid>/status` in bytes, such as `VmHWM`.
+pub(crate) fn memory(pid: u32, field: &str) -> Result<u64> {
+    let path = format!("/proc/{pid}/status");
+    let status = fs::read_to_string(&path).with_context(|| format!("read {path}"))?;
+    parse_memory(&status, field).with_context(|| format!("{path} has no `{field}`"))
+}
+
+/// Sets `VmHWM`, the peak of resident memory, to the present value.
+pub(crate) fn reset_peak_memory(pid: u32) -> Result<()> {
+    fs::write(format!("/proc/{pid}/clear_refs"), "5").with_context(|| format!("reset the peak memory of process {pid}"))
+}
+
+/// Bytes that the process has passed to `write` and its relatives.
+pub(crate) fn bytes_written(pid: u32) -> Result<u64> {
+    let path = format!("/proc/{pid}/io");
+    let io = fs::read_to_string(&path).with_context(|| format!("read {path}"))?;
+    io.lines().find_map(|line| line.strip_prefix("wchar: ")?.parse().ok()).with_context(|| format!("{path} has no `wchar`"))
+}
+
 /// How often each living thread of a process has slept, and so was woken: its voluntary context switches.
 #[derive(Debug)]
 pub(crate) struct WakeUps(HashMap<OsString, u64>);
@@ -181,11 +206,11 @@ fn parse_running_time(schedstat: &str) -> Option<Duration> {
 
 /// Resident memory from `/proc/<pid>/status`, bytes.
 fn resident(pid: u32) -> u64 {
-    fs::read_to_string(format!("/proc/{pid}/status")).ok().and_then(|status| parse_resident(&status)).unwrap_or(0)
+    memory(pid, "VmRSS").unwrap_or(0)
 }
 
-fn parse_resident(status: &str) -> Option<u64> {
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
+fn parse_memory(status: &str, field: &str) -> Option<u64> {
+    let line = status.lines().find_map(|line| line.strip_prefix(field)?.strip_prefix(':'))?;
     let kib: u64 = line.trim().strip_suffix("kB")?.trim().parse().ok()?;
     Some(kib * 1024)
 }
@@ -205,8 +230,8 @@ mod tests {
 
     #[test]
     fn resident_memory_is_read_in_bytes() {
-        assert_eq!(parse_resident("Name:\tx\nVmRSS:\t    1234 kB\nRssAnon:\t 1 kB\n"), Some(1234 * 1024));
-        assert_eq!(parse_resident("Name:\tx\n"), None);
+        assert_eq!(parse_memory("Name:\tx\nVmRSS:\t    1234 kB\nRssAnon:\t 1 kB\n", "VmRSS"), Some(1234 * 1024));
+        assert_eq!(parse_memory("Name:\tx\n", "VmRSS"), None);
     }
 
     #[test]

@@ -8,15 +8,13 @@
 //! | `traffic` | what edges report |
 //! | `edge` | one simulated edge |
 //! | `grpc` | gRPC calls that leave messages encoded |
-//! | `pages` | the console on such a cluster |
 //! | `usage` | the most usage that one control node can store |
 
 mod cluster;
 mod edge;
-mod grpc;
+pub(crate) mod grpc;
 mod keys;
-pub(crate) mod pages;
-mod traffic;
+pub(crate) mod traffic;
 pub(crate) mod usage;
 
 use std::path::PathBuf;

@@ -1,6 +1,8 @@
 //! Smoke tests of the binary against itself: a brief load over real sockets on the mock, both floors and the raw relay.
+//! The benchmark of a company also needs `tidegate`: that of `TIDEGATE_BIN`, or the one beside this binary.
 
 use std::io::{BufRead, BufReader};
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
 use serde_json::Value;
@@ -99,4 +101,33 @@ fn a_dead_target_is_reported_and_a_foreign_one_rejected() {
     let output = Command::new(BINARY).args(["run", "http://192.0.2.1/v1"]).output().expect("the generator starts");
     assert!(!output.status.success());
     assert!(String::from_utf8_lossy(&output.stderr).contains("not a loopback address"));
+}
+
+/// This also fails for a new console page, admin route or command that needs an example and has none.
+#[test]
+fn the_company_benchmark_runs_every_operation() {
+    let beside = Path::new(BINARY).with_file_name("tidegate");
+    let tidegate = std::env::var_os("TIDEGATE_BIN").map_or(beside, PathBuf::from);
+    let data = tempfile::tempdir().expect("a temporary directory");
+    let company = |more: &[&str]| {
+        let mut command = Command::new(BINARY);
+        command.args(["company", "--size", "tiny", "--binary"]).arg(&tidegate).arg("--data").arg(data.path()).args(more);
+        command.output().expect("the benchmark starts")
+    };
+
+    let output = company(&[]);
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let table = String::from_utf8_lossy(&output.stdout);
+    let failed: Vec<_> = table.lines().filter(|line| line.starts_with("FAILED")).collect();
+    assert!(failed.is_empty(), "{failed:#?}");
+    for name in ["serve: ready after kill -9", "mesh: one new key", "console GET /map", "admin GET /budgets", "tidegate keys list"] {
+        assert!(table.contains(name), "`{name}` is missing:\n{table}");
+    }
+
+    let again = company(&["--only", "admin DELETE /keys"]);
+    let table = String::from_utf8_lossy(&again.stdout);
+    assert!(table.contains("1 operations: 0 failed"), "the first run has revoked that key only in its copy: {again:?}");
+
+    let other = company(&["--seed", "1"]);
+    assert!(String::from_utf8_lossy(&other.stderr).contains("has another company"), "{other:?}");
 }

@@ -2,23 +2,18 @@
 //! detectors mask in both directions, and every provider is in a capacity pool. Quality sampling is on by default.
 
 use std::fs;
-use std::io::{BufRead, BufReader, Write};
-use std::net::{Ipv4Addr, TcpListener};
 use std::path::Path;
 use std::process::Command;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
-use anyhow::{Context, Result};
-use aws_lc_rs::rand::SystemRandom;
-use aws_lc_rs::rsa::{KeyPair, KeySize, PublicKeyComponents};
-use aws_lc_rs::signature::{KeyPair as _, RSA_PKCS1_SHA256};
-use base64::prelude::{BASE64_URL_SAFE_NO_PAD as BASE64, Engine};
+use anyhow::Result;
 use serde_json::json;
 
 use super::fleet::PEER_KEY;
 use super::launch::{Process, free_address, output_of};
 use super::proxies::install_with_apt;
 use super::tidegate::{self, Setup, UPSTREAM_KEY_VARIABLE, quoted};
+use crate::issuer::{AUDIENCE, Issuer};
 
 /// What the edge depends on, running.
 pub(super) struct Backends {
@@ -53,8 +48,9 @@ pub(super) fn start(binary: &Path, setup: &Setup<'_>, folder: &Path, more: &str)
     let mut control = Process::start("control", &mut tidegate(&["control", "--config", "control.yaml"]), folder)?;
     control.wait_for_response(operations, format!("GET /readyz HTTP/1.1\r\nhost: {operations}\r\n\r\n").as_bytes(), START)?;
 
-    let (issuer, token) = start_issuer()?;
-    fs::write(folder.join("mesh.yaml"), tidegate::catalog(setup) + &policies(&issuer) + more)?;
+    let issuer = Issuer::start(free_address()?)?;
+    let token = issuer.token(json!({"sub": "developer"}))?;
+    fs::write(folder.join("mesh.yaml"), tidegate::catalog(setup) + &policies(&issuer.url) + more)?;
     output_of(&mut tidegate(&["apply", "-f", "mesh.yaml", "--yes", "--immediate"]))?;
     // Under valgrind, the default timeouts would make the edge give Redis up, and count in its memory.
     let edge_config = format!(
@@ -92,28 +88,4 @@ pools:
     )
 }
 
-/// Serves a public key until this program exits. Returns the issuer's URL, and a token that is valid for a day.
-fn start_issuer() -> Result<(String, String)> {
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
-    let key = KeyPair::generate(KeySize::Rsa2048).context("generate a key")?;
-    let issuer = format!("http://{}", listener.local_addr()?);
-    let now = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs();
-    let claims = json!({"iss": issuer, "aud": AUDIENCE, "sub": "developer", "iat": now, "exp": now + 86_400});
-    let signed = [json!({"alg": "RS256", "kid": "1"}), claims].map(|part| BASE64.encode(part.to_string())).join(".");
-    let mut signature = vec![0; key.public_modulus_len()];
-    key.sign(&RSA_PKCS1_SHA256, &SystemRandom::new(), signed.as_bytes(), &mut signature).context("sign the token")?;
-
-    let PublicKeyComponents::<Vec<u8>> { n, e } = key.public_key().into();
-    let keys = json!({"keys": [{"kty": "RSA", "alg": "RS256", "kid": "1", "n": BASE64.encode(n), "e": BASE64.encode(e)}]}).to_string();
-    std::thread::spawn(move || {
-        for mut stream in listener.incoming().flatten() {
-            BufReader::new(&stream).lines().map_while(Result::ok).find(String::is_empty);
-            // An edge that gets no keys asks again.
-            let _ = write!(stream, "HTTP/1.1 200 OK\r\ncontent-length: {}\r\nconnection: close\r\n\r\n{keys}", keys.len());
-        }
-    });
-    Ok((issuer, format!("{signed}.{}", BASE64.encode(signature))))
-}
-
-const AUDIENCE: &str = "tidegate";
 const START: Duration = Duration::from_secs(60);

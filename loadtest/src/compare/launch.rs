@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Command, ExitStatus, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -61,7 +61,26 @@ impl Process {
         }
     }
 
-    fn last_words(&self) -> String {
+    /// Waits until the process exits.
+    pub(crate) fn wait(&mut self, timeout: Duration) -> Result<ExitStatus> {
+        let deadline = Instant::now() + timeout;
+        loop {
+            if let Some(status) = self.child.try_wait().context("look at the process")? {
+                return Ok(status);
+            }
+            interrupt::check()?;
+            ensure!(Instant::now() < deadline, "{} did not exit within {timeout:?}", self.name);
+            thread::sleep(ASK_EVERY);
+        }
+    }
+
+    /// Sends a signal, and waits until the process exits.
+    pub(crate) fn stop(mut self, how: Signal, timeout: Duration) -> Result<()> {
+        signal(self.pid(), how);
+        self.wait(timeout).map(drop)
+    }
+
+    pub(crate) fn last_words(&self) -> String {
         let text = std::fs::read(&self.log).map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).unwrap_or_default();
         let lines: Vec<_> = text.lines().rev().take(15).collect();
         lines.into_iter().rev().map(|line| format!("    {line}\n")).collect()
@@ -71,6 +90,10 @@ impl Process {
 /// Ends the process and its descendants.
 impl Drop for Process {
     fn drop(&mut self) {
+        // Once it has been waited for, its id may be that of another process.
+        if matches!(self.child.try_wait(), Ok(Some(_))) {
+            return;
+        }
         let tree = ProcessTable::read().tree(self.pid());
         signal(self.pid(), Signal::TERM);
         let deadline = Instant::now() + TERMINATE;

@@ -38,7 +38,6 @@ struct Node {
     admin: SocketAddr,
     /// The admin token that the node has generated.
     token: String,
-    console: SocketAddr,
 }
 
 impl Cluster {
@@ -90,11 +89,6 @@ impl Cluster {
     pub(super) fn revoke(&self) -> Result<()> {
         self.nodes[0].command(&["keys", "revoke", &self.key]).map(drop)
     }
-
-    /// The address of the first node's console, and a sign-in link.
-    pub(super) fn console(&self) -> Result<(SocketAddr, String)> {
-        Ok((self.nodes[0].console, self.nodes[0].command(&["console", "link", "--config", "control-0.yaml"])?))
-    }
 }
 
 impl Node {
@@ -116,7 +110,7 @@ impl Node {
             Process::start(name, Command::new(binary).args(["control", "--config", &file]).current_dir(directory), directory)?;
         process.wait_for_response(console, format!("GET /livez HTTP/1.1\r\nhost: {console}\r\n\r\n").as_bytes(), TIMEOUT)?;
         let token = fs::read_to_string(directory.join(name).join("secrets/admin-token")).context("read the admin token")?.trim().to_owned();
-        Ok(Self { process, binary: binary.to_owned(), directory: directory.to_owned(), raft, sync, admin, token, console })
+        Ok(Self { process, binary: binary.to_owned(), directory: directory.to_owned(), raft, sync, admin, token })
     }
 
     fn command(&self, arguments: &[&str]) -> Result<String> {

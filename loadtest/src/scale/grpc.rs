@@ -9,7 +9,7 @@ use h2::{RecvStream, SendStream};
 use tokio::net::TcpStream;
 
 /// One HTTP/2 connection, which closes when this and its calls are dropped.
-pub(super) struct Connection(SendRequest<Bytes>);
+pub(crate) struct Connection(SendRequest<Bytes>);
 
 /// The messages of a response.
 pub(super) struct Messages {
@@ -18,7 +18,7 @@ pub(super) struct Messages {
 }
 
 impl Connection {
-    pub(super) async fn open(address: SocketAddr) -> Result<Self> {
+    pub(crate) async fn open(address: SocketAddr) -> Result<Self> {
         let socket = TcpStream::connect(address).await?;
         socket.set_nodelay(true)?;
         let handshake = h2::client::Builder::new().initial_window_size(WINDOW).initial_connection_window_size(WINDOW).handshake(socket);
@@ -37,7 +37,7 @@ impl Connection {
     }
 
     /// Makes a call with one request and one response.
-    pub(super) async fn unary(&self, method: &str, request: &[u8]) -> Result<Bytes> {
+    pub(crate) async fn unary(&self, method: &str, request: &[u8]) -> Result<Bytes> {
         let (mut stream, response) = self.call(method).await?;
         stream.send_data(frame(&[request]), true)?;
         let mut messages = Messages::of(response).await?;

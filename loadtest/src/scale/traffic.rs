@@ -106,12 +106,6 @@ pub(super) fn unix_millis() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64
 }
 
-/// The usage of a past day. Each key keeps its endpoints from day to day.
-pub(super) fn day(day: u32, count: u64, keys: u64, endpoints: u64) -> UsageRows {
-    let requests = (0..count).map(|row| ((row % keys, row * 7 % endpoints), fastrand::u32(100..1_000))).collect();
-    rows(&requests, 0, day * 24 + 12)
-}
-
 /// Numbers of requests by key and endpoint.
 type Requests = BTreeMap<(u64, u64), u32>;
 
@@ -129,7 +123,7 @@ fn draw(count: u64, endpoints: u64, keys: u64) -> Requests {
 
 /// A number below `count`, where `n` is about `n + 1` times rarer than 0.
 #[expect(clippy::cast_sign_loss, reason = "the power is at least 1")]
-fn zipf(rng: &mut fastrand::Rng, count: u64) -> u64 {
+pub(crate) fn zipf(rng: &mut fastrand::Rng, count: u64) -> u64 {
     (((count + 1) as f64).powf(rng.f64()) as u64).min(count) - 1
 }
 

@@ -3,6 +3,8 @@
 #![cfg(target_os = "linux")]
 
 mod at_rest;
+#[path = "../../../../loadtest/src/backup.rs"]
+mod backup;
 mod balancer;
 #[path = "../../../../loadtest/src/scale/keys.rs"]
 mod bulk_keys;
