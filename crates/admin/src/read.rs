@@ -26,7 +26,7 @@ use serde::{Deserialize, Serialize};
 use tidegate_runtime::BoxFuture;
 
 pub use activity::{Activity, FindingKind, PolicyEvent, ToolName, ToolUse};
-pub use budgets::{Budget, BudgetList, Owner, RateLimit};
+pub use budgets::{Budget, BudgetList, Consumer, CounterQuery, Owner, RateLimit};
 pub use capacity::{
     BatchList, BatchSummary, CapacityReport, FileDeletion, FileList, FileSummary, PoolUse, PriorityClassUse, RegionUse, WorkspaceStorage,
     WorkspaceUse,
@@ -104,6 +104,10 @@ pub enum EdgeQuery {
     Failed(FailedQuery),
     /// The result is a [`BudgetList`] of every limit that applies to the API keys with these ids.
     Limits(Vec<String>),
+    /// The result is a [`BudgetList`].
+    Counters(CounterQuery),
+    /// The result is a list of [`Consumer`]: those with a budget whose newest spend the usage totals may lack.
+    ActiveConsumers,
     /// The result has, by id, the Unix seconds at which the edge last accepted each of these API keys.
     LastUsed(Vec<String>),
     /// The result is [`Activity`].

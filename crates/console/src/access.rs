@@ -10,7 +10,6 @@ use serde::Serialize;
 use tidegate_admin::read::FailureQuery;
 use tidegate_admin::{AdminError, Result, Role as AdminRole};
 use tidegate_identity::PersonId;
-use tidegate_ledger::Filter;
 pub use tidegate_spec::process::console::{Binding, Role};
 
 /// A part of the mesh. A workspace comes with its organisation, and a key with both; nothing set is the whole mesh.
@@ -53,11 +52,6 @@ impl Scope {
             (_, Some(name), None) | (_, None, Some(name)) => name.clone(),
             _ => "All organizations".to_owned(),
         }
-    }
-
-    pub(crate) fn usage_filter(&self) -> Filter {
-        let Self { organisation, workspace, key } = self.clone();
-        Filter { organisation, workspace, key, ..Filter::default() }
     }
 
     pub(crate) fn failure_query(&self) -> FailureQuery {

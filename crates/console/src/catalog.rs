@@ -6,11 +6,14 @@ use std::sync::Arc;
 use foldhash::HashMap;
 use serde::Serialize;
 use serde_json::Value;
+use tidegate_admin::read::Consumer;
 use tidegate_identity::PersonId;
 use tidegate_ledger::{Money, PriceTable, Rate, UsageTotals};
+use tidegate_quota::Limit;
 use tidegate_routing::{Endpoint, EndpointIndex, Snapshot};
+use tidegate_spec::resource::Rules;
 
-use crate::access::Binding;
+use crate::access::{Binding, Scope};
 use crate::market::Market;
 
 /// One revision of the configuration.
@@ -25,6 +28,10 @@ pub struct Catalog {
     /// In the order of the snapshot's endpoints.
     prices: Vec<Prices>,
     by_name: HashMap<Arc<str>, EndpointIndex>,
+    /// Positions in `teams`.
+    workspaces: HashMap<String, usize>,
+    /// By issuer and workspace, positions in the issuer's mappings. Those without a workspace have an empty name.
+    mappings: HashMap<String, HashMap<String, Vec<usize>>>,
 }
 
 /// An entry of `issuers`, as far as it identifies people.
@@ -38,8 +45,39 @@ pub struct IssuerInfo {
     pub subject_claim: String,
     /// People who have no access.
     pub disabled_subjects: Vec<String>,
-    /// The conditions of each mapping.
-    pub mappings: Vec<Vec<(String, String)>>,
+    /// In their order.
+    pub mappings: Vec<MappingInfo>,
+}
+
+/// What an issuer gives the people who have some claims.
+#[derive(Debug, Clone, Default)]
+pub struct MappingInfo {
+    /// Identifies it in the records of people.
+    pub fingerprint: u64,
+    /// Its conditions.
+    pub claims: Vec<(String, String)>,
+    /// Where their tokens work.
+    pub workspace: Option<String>,
+    /// Each person has the whole amounts.
+    pub budgets: Budgets,
+    /// The webhooks that get their alerts.
+    pub alerts: Vec<String>,
+}
+
+/// The spend limits of a team, a key or a mapping.
+#[derive(Debug, Clone, Default)]
+pub struct Budgets {
+    pub(crate) limits: Vec<Arc<Limit>>,
+    /// Whether limits per user count the end users that a key names.
+    pub(crate) trust_user: Option<bool>,
+}
+
+impl Budgets {
+    /// Leaves out the limits of anything but spend.
+    pub fn of(limits: &[Limit], rules: &Rules) -> Self {
+        let limits = limits.iter().filter(|limit| limit.dimension.is_spend()).cloned().map(Arc::new).collect();
+        Self { limits, trust_user: rules.trust_user }
+    }
 }
 
 /// The guardrails, classes and alerts of the mesh.
@@ -51,6 +89,8 @@ pub struct Policies {
     pub classes: Vec<(String, Vec<String>)>,
     /// The webhooks that get the alerts of all teams.
     pub alerts: Vec<String>,
+    /// `defaults.rules.trust_user`.
+    pub trust_user: Option<bool>,
     /// Whether any experiment is configured.
     pub has_experiments: bool,
     /// Whether any pool is.
@@ -89,6 +129,9 @@ pub struct Team {
     pub workspace: Option<String>,
     /// Its own limits, as the list of a configuration file. Prepaid credits are a `spend_total`.
     pub limits: Vec<Value>,
+    /// Those of them that count money.
+    #[serde(skip)]
+    pub budgets: Budgets,
     /// The webhooks that get its alerts, and those of its workspaces and keys.
     #[serde(skip)]
     pub alerts: Vec<String>,
@@ -99,7 +142,10 @@ impl Catalog {
     pub fn new(snapshot: Snapshot, models: Vec<ModelInfo>, prices: Vec<Prices>, mut teams: Vec<Team>) -> Self {
         let by_name = snapshot.endpoints().iter().zip(0..).map(|(one, index)| (Arc::clone(&one.name), EndpointIndex::new(index))).collect();
         teams.sort_by(|a, b| (&a.organisation, &a.workspace).cmp(&(&b.organisation, &b.workspace)));
+        let workspaces = teams.iter().enumerate().filter_map(|(position, team)| Some((team.workspace.clone()?, position))).collect();
         Self {
+            workspaces,
+            mappings: HashMap::default(),
             snapshot,
             models: models.into_iter().map(|model| (model.slug.clone(), model)).collect(),
             teams,
@@ -114,7 +160,14 @@ impl Catalog {
     /// With the entries of `issuers`, in their order.
     #[must_use]
     pub fn with_issuers(self, issuers: Vec<IssuerInfo>) -> Self {
-        Self { issuers, ..self }
+        let mut mappings = HashMap::<String, HashMap<String, Vec<usize>>>::default();
+        for issuer in &issuers {
+            let by_workspace = mappings.entry(issuer.name.clone()).or_default();
+            for (position, mapping) in issuer.mappings.iter().enumerate() {
+                by_workspace.entry(mapping.workspace.clone().unwrap_or_default()).or_default().push(position);
+            }
+        }
+        Self { issuers, mappings, ..self }
     }
 
     /// With the entries of `role_bindings`.
@@ -145,6 +198,28 @@ impl Catalog {
         Some(PersonId::new(&self.issuers.iter().find(|issuer| issuer.name == name)?.issuer, subject))
     }
 
+    /// `None` for a key.
+    pub(crate) fn mapping_of(&self, consumer: &Consumer) -> Option<&MappingInfo> {
+        self.issuer_of(&consumer.key)?.mappings.get(consumer.mapping?)
+    }
+
+    /// The entry of `issuers` whose tokens usage has under this id.
+    pub(crate) fn issuer_of(&self, usage_id: &str) -> Option<&IssuerInfo> {
+        let (name, _) = PersonId::split_usage_key(usage_id)?;
+        self.issuers.iter().find(|issuer| issuer.name == name)
+    }
+
+    /// The positions of an issuer's mappings to a workspace, or with an empty name to none.
+    pub(crate) fn mappings_to(&self, issuer: &IssuerInfo, workspace: &str) -> &[usize] {
+        self.mappings.get(&issuer.name).and_then(|by_workspace| by_workspace.get(workspace)).map_or(&[], Vec::as_slice)
+    }
+
+    /// Where the tokens of a mapping work.
+    pub(crate) fn scope_of(&self, mapping: &MappingInfo) -> Scope {
+        let workspace = mapping.workspace.as_deref();
+        Scope::of(workspace.and_then(|name| self.organisation_of(name)), workspace)
+    }
+
     pub(crate) fn offer(&self, endpoint: &str) -> Option<Offer<'_>> {
         self.by_name.get(endpoint).map(|index| self.offer_at(*index))
     }
@@ -171,7 +246,14 @@ impl Catalog {
     }
 
     pub(crate) fn organisation_of(&self, workspace: &str) -> Option<&str> {
-        self.teams.iter().find(|team| team.workspace.as_deref() == Some(workspace)).map(|team| team.organisation.as_str())
+        self.workspaces.get(workspace).map(|position| self.teams[*position].organisation.as_str())
+    }
+
+    /// An organization and one of its workspaces, as far as they are named and exist.
+    pub(crate) fn teams_of(&self, organisation: Option<&str>, workspace: Option<&str>) -> impl Iterator<Item = &Team> {
+        let find = |name| self.teams.binary_search_by(|team| (&*team.organisation, team.workspace.as_deref()).cmp(&(name, None))).ok();
+        let positions = [organisation.and_then(find), workspace.and_then(|name| self.workspaces.get(name).copied())];
+        positions.into_iter().flatten().map(|position| &self.teams[position])
     }
 }
 

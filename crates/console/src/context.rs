@@ -1,6 +1,7 @@
 //! One request: its parameters, its viewer and scope, links from it, and its response as HTML, JSON or CSV.
 
 mod admin_reads;
+mod csv_stream;
 mod layout;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,6 +9,7 @@ use std::ops::{Deref, Range};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use axum::body::Body;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use http::header::{CONTENT_DISPOSITION, CONTENT_TYPE, LOCATION};
@@ -24,16 +26,18 @@ use tidegate_ledger::{Period, UnixMillis};
 use tidegate_runtime::client_address::ClientAddress;
 use tidegate_runtime::security::{Event, Kind, Source};
 
+pub(crate) use self::csv_stream::CsvFile;
 use crate::access::{Right, Rights, Scope, Viewer};
 pub(crate) use crate::access::{forbidden, require};
 use crate::app::App;
 use crate::catalog::Catalog;
-use crate::data::Uptime;
+use crate::data::{Slice, Uptime};
 use crate::params::{Choice, Link, Params, choice, encode};
 use crate::reader::Reader;
 use crate::uptime::Span;
 
 /// A request from anybody.
+#[derive(Clone)]
 pub(crate) struct Visit {
     pub(crate) app: Arc<App>,
     pub(crate) headers: HeaderMap,
@@ -230,6 +234,15 @@ impl<'a> Context<'a> {
         self.optional("Usage", self.data.key_names(ids).await).unwrap_or_default()
     }
 
+    /// Makes the page say if `what` of a range is no longer kept. Returns the first day that is.
+    pub(crate) async fn note_deleted(&self, what: &str, slice: &Slice, days: &Range<u32>) -> Result<Option<u32>> {
+        let first = self.data.deleted_before(slice, days).await?;
+        if let Some(day) = first {
+            self.lacks(format!("{what} from before {} are no longer kept.", crate::format::date(Period::Day(day).begins_ms())));
+        }
+        Ok(first)
+    }
+
     /// For a part without which the page is still useful. The page then says what it lacks.
     pub(crate) fn optional<T>(&self, part: &str, result: Result<T>) -> Option<T> {
         result.inspect_err(|error| self.lacks(format!("{part} is missing: {}.", error.message))).ok()
@@ -330,20 +343,51 @@ impl<'a> Context<'a> {
                     .into_response()
             }
             (Format::Csv, Some(csv)) => {
-                let name = self.path.split('/').nth(1).unwrap_or_default();
                 let text = csv(data);
-                let missing = self.missing.lock().first().cloned();
-                // A file cannot say what it lacks, and one without rows would look like no data.
-                match missing {
-                    Some(missing) if text.lines().count() < 2 => return Err(AdminError::unavailable("incomplete", missing)),
-                    _ => {
-                        let marks = [(self.data.is_demo(), "-demo"), (missing.is_some(), "-incomplete")];
-                        download(&marks.iter().filter(|(is, _)| *is).fold(name.to_owned(), |name, (_, mark)| name + mark), text)
-                    }
-                }
+                self.download(self.page_name(), text.lines().count() > 1, text.into())?
             }
             (Format::Csv, None) => return Err(AdminError::bad_request("This page has no CSV form. Use `format=json`.")),
         })
+    }
+
+    /// The same for a page that has sent its CSV form by [`Self::stream_csv`], if that was asked for.
+    pub(crate) fn respond_beside_csv<T: Serialize>(&self, data: &T, page: impl FnOnce() -> Page) -> Result<Response> {
+        match self.format()? {
+            Format::Html => Ok(layout::framed(self, &page(), Some(true)).into_response()),
+            Format::Json | Format::Csv => self.respond(data, None, page),
+        }
+    }
+
+    /// The name of the page's CSV file.
+    pub(crate) fn page_name(&self) -> &str {
+        self.path.split('/').nth(1).unwrap_or_default()
+    }
+
+    /// A CSV file. `name` must need no escaping in a header.
+    fn download(&self, name: &str, has_rows: bool, csv: Body) -> Result<Response> {
+        let missing = self.missing.lock();
+        // A file cannot say what it lacks, and one without rows would look like no data.
+        if !missing.is_empty() && !has_rows {
+            return Err(AdminError::unavailable("incomplete", Vec::from_iter(missing.iter().cloned()).join(" ")));
+        }
+        let demo = if self.data.is_demo() { "-demo" } else { "" };
+        let incomplete = if missing.is_empty() { "" } else { "-incomplete" };
+        let file = format!("attachment; filename=\"tidegate-{name}{demo}{incomplete}.csv\"");
+        Ok(([(CONTENT_TYPE, "text/csv; charset=utf-8".to_owned()), (CONTENT_DISPOSITION, file)], csv).into_response())
+    }
+
+    /// The same request without the demo's history.
+    pub(crate) fn recorded(&self) -> Self {
+        Self {
+            visit: self.visit,
+            viewer: self.viewer.clone(),
+            scope: self.scope.clone(),
+            rights: self.viewer.rights(&self.scope),
+            data: self.data.recorded(),
+            regions: Arc::clone(&self.regions),
+            missing: Mutex::new(self.missing.lock().clone()),
+            shows_usage: true.into(),
+        }
     }
 
     /// Responds with a page that has no data to download, such as the result of a form.
@@ -379,12 +423,6 @@ pub(crate) fn typed<T: DeserializeOwned>(response: &Value) -> Result<T> {
 
 fn unreadable(error: serde_json::Error) -> AdminError {
     AdminError::new(StatusCode::INTERNAL_SERVER_ERROR, "internal", error.to_string())
-}
-
-/// A CSV file. `name` must need no escaping in a header.
-pub(crate) fn download(name: &str, csv: String) -> Response {
-    let file = format!("attachment; filename=\"tidegate-{name}.csv\"");
-    ([(CONTENT_TYPE, "text/csv; charset=utf-8".to_owned()), (CONTENT_DISPOSITION, file)], csv).into_response()
 }
 
 /// `None` for a workspace that does not exist.

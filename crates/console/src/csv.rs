@@ -26,3 +26,6 @@ fn field(text: &str) -> String {
     let text = if is_formula { format!("'{text}") } else { text };
     if text.contains([',', '"']) { format!("\"{}\"", text.replace('"', "\"\"")) } else { text }
 }
+
+/// A file looks up the names of the keys of so many rows together.
+pub(crate) const NAMES_AT_ONCE: usize = 2_000;

@@ -1,7 +1,7 @@
 //! The console's data access: caches in front of the source, and the demo history if it is enabled.
 //!
 //! Usage is read in ranges of whole hours or days. A range is cached until the source says that its totals have changed, so a page that covers a
-//! year reads only today again, and is still exact.
+//! year reads only today again, and is still exact. Usage by key or end user is too large for that: it is scanned, and pages keep what they need.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -10,14 +10,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use foldhash::{HashMap, HashMapExt, HashSet};
+use futures_util::TryStreamExt;
 use http::Request;
 use tidegate_admin::api::EdgeList;
 use tidegate_admin::read::{
-    BudgetList, FailureList, FailureQuery, Health, Owner, RegionProgress, ReportedIncident, UptimeQuery, UptimeReport, UptimeSlot,
+    BudgetList, CounterQuery, FailureList, FailureQuery, Health, RegionProgress, ReportedIncident, UptimeQuery, UptimeReport, UptimeSlot,
     UsagePeriod, UsageQuery, UsageScope,
 };
 use tidegate_admin::{AdminError, PREFIX, Principal, Result, Role};
-use tidegate_ledger::{Facet, Filter, Row, UnixMillis, UsageTotals, is_own_key};
+use tidegate_ledger::{Facet, Filter, Period, Row, UnixMillis, UsageTotals, is_own_key};
 use tidegate_routing::EndpointId;
 use tidegate_runtime::cache::{Cache, Eviction};
 use tidegate_uptime::{newest_minute, provider_id, watched_id};
@@ -45,9 +46,11 @@ pub(crate) struct Data {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Slice {
     hourly: bool,
+    /// Whether the rows of a scan have their day.
+    daily: bool,
     /// Organisation, workspace, key and region.
     filter: [Option<String>; 4],
-    /// At most three.
+    /// At most three, unless it is scanned.
     by: Vec<Facet>,
     of_clients: bool,
 }
@@ -59,6 +62,11 @@ impl Slice {
 
     pub(crate) fn hours(by: &[Facet]) -> Self {
         Self { hourly: true, ..Self::days(by) }
+    }
+
+    /// For a scan whose rows have their day.
+    pub(crate) fn day_by_day(self) -> Self {
+        Self { daily: true, ..self }
     }
 
     pub(crate) fn of_key(mut self, key: Option<&str>) -> Self {
@@ -103,7 +111,11 @@ impl Slice {
     fn query(&self, range: &Range<u32>) -> UsageQuery {
         let [organisation, workspace, key, region] = self.filter.clone();
         let filter = Filter { organisation, workspace, key, region, user: None, from: range.start, until: range.end };
-        let period = if self.hourly { UsagePeriod::Hour } else { UsagePeriod::All };
+        let period = match (self.hourly, self.daily) {
+            (true, _) => UsagePeriod::Hour,
+            (false, true) => UsagePeriod::Day,
+            (false, false) => UsagePeriod::All,
+        };
         UsageQuery { by: self.by.clone(), by_person: false, period, filter, scope: UsageScope::Region, paging: Default::default() }
     }
 }
@@ -292,32 +304,83 @@ impl Data {
             Some(_) => Demo::version(&*self.source, &self.regions().await?)?,
             None => 0,
         };
+        let versions: Vec<u64> = versions.into_iter().map(|version| version ^ of_demo).collect();
+        let cached = |(range, version): (&Range<u32>, &u64)| {
+            let (cached_version, groups) = self.usage.get(&(slice.clone(), range.clone()))?;
+            (cached_version == *version).then_some(groups)
+        };
+        let known: Vec<Option<Groups>> = ranges.iter().zip(&versions).map(cached).collect();
+        let unknown = ranges.iter().zip(&known).filter(|(_, groups)| groups.is_none()).map(|(range, _)| range.clone());
+        let own_keys = match unknown.reduce(|all, range| all.start.min(range.start)..all.end.max(range.end)) {
+            Some(span) if slice.of_clients => self.own_keys(slice, &span).await?,
+            Some(_) | None => BTreeSet::new(),
+        };
+
         let mut all = Vec::with_capacity(ranges.len());
         let mut names = HashSet::default();
-        for (range, version) in ranges.iter().zip(versions.into_iter().map(|version| version ^ of_demo)) {
-            let key = (slice.clone(), range.clone());
-            let groups = match self.usage.get(&key).filter(|(cached, _)| *cached == version) {
-                Some((_, groups)) => groups,
-                None => {
-                    let groups = self.load(slice, range, &mut names).await?;
-                    self.usage.insert_weighted(&key, (version, Arc::clone(&groups)), 256 + size_of_val(&*groups));
-                    groups
-                }
-            };
+        for ((range, version), known) in ranges.iter().zip(versions).zip(known) {
+            if let Some(groups) = known {
+                all.push(groups);
+                continue;
+            }
+            let groups = self.load(slice, range, &own_keys, &mut names).await?;
+            self.usage.insert_weighted(&(slice.clone(), range.clone()), (version, Arc::clone(&groups)), weight(&groups));
             all.push(groups);
         }
         Ok(all)
     }
 
-    /// `names` lets all groups share one copy of each name.
-    async fn load(&self, slice: &Slice, range: &Range<u32>, names: &mut HashSet<Arc<str>>) -> Result<Groups> {
-        let query = slice.query(range);
-        let mut rows = self.source.usage(&query).await?;
-        if let Some(demo) = &self.demo {
-            let regions = self.regions().await?;
-            rows.extend(demo.usage(&*self.source, &regions, &query)?);
+    /// Fills the cache with the ranges of each slice. It stops at half of the cache, so that no round evicts what an earlier one has read.
+    pub(crate) async fn read_ahead(&self, wanted: &[(Slice, Vec<Range<u32>>)]) -> Result<()> {
+        let mut bytes = 0;
+        for (slice, ranges) in wanted {
+            // The newest ranges come last, and more pages need them.
+            for ranges in ranges.rchunks(RANGES_READ_AHEAD) {
+                bytes += self.usage(slice, ranges).await?.iter().map(weight).sum::<usize>();
+                if bytes as u64 > USAGE_CACHE_BYTES / 2 {
+                    return Ok(());
+                }
+            }
         }
-        let own = if slice.of_clients { self.own_usage(query).await? } else { Vec::new() };
+        Ok(())
+    }
+
+    /// Visits the rows of a range, past the cache. A group may have several rows. The gateway's own usage is always included.
+    pub(crate) async fn scan(&self, slice: &Slice, range: &Range<u32>, visit: &mut (dyn FnMut(Row) + Send)) -> Result<()> {
+        if range.is_empty() {
+            return Ok(());
+        }
+        let mut chunks = self.source.usage_chunks(slice.query(range));
+        while let Some(rows) = chunks.try_next().await? {
+            for row in rows {
+                visit(row);
+            }
+        }
+
+        let Some(demo) = &self.demo else { return Ok(()) };
+        let regions = self.regions().await?;
+        let parts = if slice.daily { range.clone().map(|day| day..day + 1).collect() } else { vec![range.clone()] };
+        for part in parts {
+            for row in demo.usage(&*self.source, &regions, &slice.query(&part))? {
+                visit(if slice.daily { Row { period: Period::Day(part.start), ..row } } else { row });
+            }
+        }
+        Ok(())
+    }
+
+    /// The day before which some usage of the range is no longer kept.
+    pub(crate) async fn deleted_before(&self, slice: &Slice, range: &Range<u32>) -> Result<Option<u32>> {
+        self.source.usage_deleted_before(&slice.query(range)).await
+    }
+
+    /// Leaves out the usage of `own_keys`. `names` lets all groups share one copy of each name.
+    async fn load(
+        &self,
+        slice: &Slice,
+        range: &Range<u32>,
+        own_keys: &BTreeSet<Arc<str>>,
+        names: &mut HashSet<Arc<str>>,
+    ) -> Result<Groups> {
         let mut names_of = |row: &Row| -> [Arc<str>; 3] {
             std::array::from_fn(|at| {
                 let Some(name) = slice.by.get(at).map(|facet| row.facets.get(*facet)) else { return Arc::default() };
@@ -327,36 +390,47 @@ impl Data {
                 })
             })
         };
-        let mut groups: HashMap<[Arc<str>; 3], UsageTotals> = HashMap::with_capacity(rows.len());
-        rows.iter().for_each(|row| *groups.entry(names_of(row)).or_default() += row.totals);
-        for row in &own {
-            groups.entry(names_of(row)).and_modify(|totals| *totals = totals.beyond(&row.totals));
+        let mut groups: HashMap<[Arc<str>; 3], UsageTotals> = HashMap::new();
+        self.scan(slice, range, &mut |row| *groups.entry(names_of(&row)).or_default() += row.totals).await?;
+        for key in own_keys {
+            for row in self.source.usage(&slice.clone().of_key(Some(key)).query(range)).await? {
+                groups.entry(names_of(&row)).and_modify(|totals| *totals = totals.beyond(&row.totals));
+            }
         }
         let used = groups.into_iter().filter(|(_, totals)| *totals != UsageTotals::default());
         Ok(used.map(|(names, totals)| Group { names, totals }).collect())
     }
 
-    /// The rows of a query that are of the gateway's own keys.
-    async fn own_usage(&self, mut query: UsageQuery) -> Result<Vec<Row>> {
+    /// The gateway's own keys that have usage in a range.
+    async fn own_keys(&self, slice: &Slice, range: &Range<u32>) -> Result<BTreeSet<Arc<str>>> {
+        let mut query = slice.grouped_by(&[Facet::Key]).query(range);
         query.filter.organisation = Some(String::new());
-        let keys = self.source.usage(&UsageQuery { by: vec![Facet::Key], ..query.clone() }).await?;
-        let mut rows = Vec::new();
-        for key in keys.iter().map(|row| &*row.facets.key).filter(|key| is_own_key(key)).collect::<HashSet<_>>() {
-            query.filter.key = Some(key.to_owned());
-            rows.extend(self.source.usage(&query).await?);
+        let mut keys = BTreeSet::new();
+        let mut chunks = self.source.usage_chunks(query);
+        while let Some(rows) = chunks.try_next().await? {
+            keys.extend(rows.into_iter().map(|row| row.facets.key).filter(|key| is_own_key(key)));
         }
-        Ok(rows)
+        Ok(keys)
     }
 
-    pub(crate) async fn budgets(&self, owners: Vec<Owner>) -> Result<BudgetList> {
-        let mut list = self.source.budgets(owners).await?;
+    pub(crate) async fn counters(&self, query: CounterQuery) -> Result<BudgetList> {
+        let mut list = self.source.counters(query).await?;
         if let Some(demo) = &self.demo {
             let regions = self.regions().await?;
-            list.budgets.iter_mut().try_for_each(|budget| demo.add_spend(&*self.source, &regions, budget))?;
+            for budget in list.budgets.iter_mut().filter(|budget| budget.for_key.is_none()) {
+                demo.add_spend(&*self.source, &regions, budget)?;
+            }
         }
         Ok(list)
     }
 }
 
-/// A group takes about 330 bytes. A year of weekly totals of 2,000 endpoints takes 35 MB.
-const USAGE_CACHE_BYTES: u64 = 96 << 20;
+/// The bytes of an entry of the cache.
+fn weight(groups: &Groups) -> usize {
+    256 + size_of_val(&**groups)
+}
+
+/// A group takes about 330 bytes, and a year of weekly totals of 500 endpoints 9 MB.
+const USAGE_CACHE_BYTES: u64 = 24 << 20;
+/// Between two checks of how much was read.
+const RANGES_READ_AHEAD: usize = 8;

@@ -21,7 +21,9 @@ impl<'a> Issuers<'a> {
 
     /// The claims that they read.
     pub(crate) fn claims(&self) -> impl Iterator<Item = &'a str> {
-        let tested = |entry: &&'a IssuerInfo| entry.mappings.iter().flatten().map(|(claim, _)| claim).chain([&entry.subject_claim]);
+        let tested = |entry: &&'a IssuerInfo| {
+            entry.mappings.iter().flat_map(|mapping| &mapping.claims).map(|(claim, _)| claim).chain([&entry.subject_claim])
+        };
         self.entries.iter().flat_map(tested).map(String::as_str).filter(|claim| Claims::is_about_person(claim))
     }
 
@@ -37,6 +39,9 @@ impl<'a> Issuers<'a> {
     }
 
     fn deciding(&self, claims: &Claims) -> Option<&'a IssuerInfo> {
-        self.entries.iter().copied().find(|entry| claims.select_for_key(&entry.mappings) != Ok(None))
+        self.entries.iter().copied().find(|entry| {
+            let conditions: Vec<_> = entry.mappings.iter().map(|mapping| &mapping.claims).collect();
+            claims.select_for_key(&conditions) != Ok(None)
+        })
     }
 }

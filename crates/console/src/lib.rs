@@ -10,6 +10,7 @@
 //! | `context` | one request: its parameters, its viewer, links, and the response as HTML, JSON or CSV |
 //! | `access`, `session`, `oidc`, `people` | roles and scopes; sealed cookies; OpenID Connect; what is stored of a sign-in |
 //! | `reader`, `data`, `latest` | what a viewer may read in a scope, which is all that pages get; the source, with caches and the demo history |
+//! | `tally` | sums by names, compact enough for every key and end user |
 //! | `failure_log`, `archive` | failed requests of the last week on this node's disk; all requests in ClickHouse |
 //! | `form` | the fields of a form from a resource's schema, and the resource from a submitted form |
 //! | `market`, `uptime` | pure figures: rankings, the price index, alternatives; uptime bars and incidents |
@@ -42,15 +43,18 @@ mod routes;
 mod server;
 mod session;
 mod source;
+mod tally;
 #[cfg(test)]
 mod tests;
 mod ui;
 mod uptime;
 
 pub use access::{Binding, Role};
-pub use catalog::{Catalog, IssuerInfo, ModelInfo, Policies, PriceHistory, Prices, Team};
+pub use catalog::{Budgets, Catalog, IssuerInfo, MappingInfo, ModelInfo, Policies, PriceHistory, Prices, Team};
 pub use config::{ClickHouseConfig, ConsoleConfig, OidcConfig, PublicUrl, SigningAlgorithm};
 pub use server::{Console, StartError};
 pub use session::sign_in_link;
-pub use source::{KeyAccess, KeyInfo, Listing, PersonInfo, RefreshResult, RefreshTokens, Resolution, SignIn, Source, StoredSignIn};
+pub use source::{
+    KeyAccess, KeyInfo, Listing, PersonInfo, RefreshResult, RefreshTokens, Resolution, SignIn, Source, SpenderLookup, StoredSignIn,
+};
 pub use ui::format;

@@ -27,6 +27,7 @@ use crate::access::{Right, Rights, Scope, Viewer, require};
 use crate::app::App;
 use crate::catalog::{Catalog, PriceHistory};
 use crate::data::Data;
+use crate::source::SpenderLookup;
 
 pub(crate) struct Reader<'a> {
     app: &'a App,
@@ -36,11 +37,20 @@ pub(crate) struct Reader<'a> {
     rights: Rights,
     /// As this viewer may see it.
     health: OnceLock<Arc<Health>>,
+    spenders: OnceLock<SpenderLookup>,
 }
 
 impl<'a> Reader<'a> {
     pub(crate) fn new(app: &'a App, data: &'a Data, viewer: &Viewer, scope: &Scope) -> Self {
-        Self { app, data, rights: viewer.rights(scope), viewer: viewer.clone(), scope: scope.clone(), health: OnceLock::new() }
+        Self {
+            app,
+            data,
+            rights: viewer.rights(scope),
+            viewer: viewer.clone(),
+            scope: scope.clone(),
+            health: OnceLock::new(),
+            spenders: OnceLock::new(),
+        }
     }
 
     /// The same without the demo's history.

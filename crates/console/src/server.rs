@@ -4,16 +4,18 @@ mod listener;
 
 use std::io::Write;
 use std::net::SocketAddr;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
-use axum::body::Body;
+use axum::body::{Body, HttpBody};
 use axum::extract::{Request, State};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use flate2::Compression;
 use flate2::write::GzEncoder;
+use futures_util::{TryStreamExt, stream};
 use http::header::{ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_LENGTH, HOST};
 use http::{HeaderName, HeaderValue, StatusCode};
 use thiserror::Error;
@@ -27,6 +29,7 @@ use tokio_rustls::rustls::ServerConfig;
 
 use crate::app::App;
 use crate::config::{ConsoleConfig, PublicUrl};
+use crate::data::Slice;
 use crate::pages::{rankings, usage};
 use crate::source::Source;
 use crate::ui::assets::POLICY;
@@ -138,8 +141,7 @@ async fn warm_up(app: Arc<App>, tasks: Tasks) {
             let data = app.demo().unwrap_or(&app.recorded);
             let today = Period::day_of(app.clock.unix_millis()).number();
             // A page that needs these totals reports the error.
-            let _ = rankings::warm_up(data, today).await;
-            let _ = usage::warm_up(data, today).await;
+            let _ = data.read_ahead(&read_ahead(today)).await;
         }
     };
     // Dropping either branch is safe: a cache entry is inserted whole or not at all.
@@ -147,6 +149,11 @@ async fn warm_up(app: Arc<App>, tasks: Tasks) {
         () = tasks.shutdown().requested() => {}
         () = forever => {}
     }
+}
+
+/// What the pages that cover a year read by default.
+pub(crate) fn read_ahead(today: u32) -> Vec<(Slice, Vec<Range<u32>>)> {
+    [rankings::read_ahead(today), usage::read_ahead(today)].concat()
 }
 
 async fn follow_edges(app: Arc<App>, tasks: Tasks) {
@@ -208,7 +215,11 @@ fn header(request: &Request, name: HeaderName) -> Option<&str> {
 
 async fn compressed(response: Response) -> Response {
     let (mut parts, body) = response.into_parts();
-    // Every body is already in memory.
+    if body.size_hint().exact().is_none() {
+        parts.headers.insert(CONTENT_ENCODING, HeaderValue::from_static("gzip"));
+        return Response::from_parts(parts, compressed_stream(body));
+    }
+    // A body of known size is in memory.
     let plain = axum::body::to_bytes(body, usize::MAX).await.unwrap_or_default();
     let mut encoder = GzEncoder::new(Vec::new(), Compression::new(4));
     match (plain.len() > 1_024).then(|| encoder.write_all(&plain).and_then(|()| encoder.finish())) {
@@ -219,6 +230,17 @@ async fn compressed(response: Response) -> Response {
         }
         Some(Err(_)) | None => Response::from_parts(parts, Body::from(plain)),
     }
+}
+
+/// An error passes through, and leaves the stream without the end that gzip checks.
+fn compressed_stream(plain: Body) -> Body {
+    let start = (plain.into_data_stream(), GzEncoder::new(Vec::new(), Compression::fast()));
+    Body::from_stream(stream::try_unfold(Some(start), |state| async move {
+        let Some((mut plain, mut encoder)) = state else { return Ok::<_, axum::BoxError>(None) };
+        let Some(chunk) = plain.try_next().await? else { return Ok(Some((encoder.finish()?, None))) };
+        encoder.write_all(&chunk)?;
+        Ok(Some((std::mem::take(encoder.get_mut()), Some((plain, encoder)))))
+    }))
 }
 
 /// With `no-referrer`, browsers would send `Origin: null` with our own forms.

@@ -7,11 +7,12 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures_util::stream::{self, BoxStream};
 use serde::{Serialize, Serializer};
 use serde_json::Value;
 use tidegate_admin::read::{
-    Activity, BatchList, BudgetList, CapacityReport, ExperimentList, Explanation, FailedQuery, FailureList, FailureQuery, FileList, Health,
-    Owner, RegionProgress, RequestList, RequestQuery, Spender, UptimeQuery, UptimeReport, UptimeSlot, UsageQuery,
+    Activity, BatchList, BudgetList, CapacityReport, Consumer, CounterQuery, ExperimentList, Explanation, FailedQuery, FailureList,
+    FailureQuery, FileList, Health, RegionProgress, RequestList, RequestQuery, Spender, UptimeQuery, UptimeReport, UptimeSlot, UsageQuery,
 };
 use tidegate_admin::{InProcess, Result};
 use tidegate_identity::{Claims, PersonId};
@@ -20,9 +21,10 @@ use tidegate_routing::EndpointId;
 use tidegate_routing::{ModelIndex, Preferences, Snapshot};
 use tidegate_runtime::BoxFuture;
 use tidegate_runtime::client_address::ClientAddress;
+use tidegate_spec::replicated::key_policy;
 
 use crate::access::Scope;
-use crate::catalog::{Catalog, PriceHistory};
+use crate::catalog::{Budgets, Catalog, PriceHistory};
 
 /// A control node or a standalone edge. It applies no access control: the console does.
 ///
@@ -54,6 +56,14 @@ pub trait Source: Send + Sync + 'static {
 
     /// The rows that pass the query's filter. They need not be grouped.
     fn usage<'a>(&'a self, query: &'a UsageQuery) -> BoxFuture<'a, Result<Vec<Row>>>;
+    /// The same in chunks of bounded size, however many groups there are. A group may have rows in several chunks.
+    fn usage_chunks(&self, query: UsageQuery) -> BoxStream<'_, Result<Vec<Row>>> {
+        Box::pin(stream::once(async move { self.usage(&query).await }))
+    }
+    /// The day before which some usage of the query's range is no longer kept. `None` if its result is whole.
+    fn usage_deleted_before<'a>(&'a self, _query: &'a UsageQuery) -> BoxFuture<'a, Result<Option<u32>>> {
+        Box::pin(async move { Ok(None) })
+    }
     /// For each range of periods, a number that changes when its totals do. Results are cached for as long as it stays the same.
     fn usage_versions<'a>(&'a self, query: &'a UsageQuery, ranges: Vec<Range<u32>>) -> BoxFuture<'a, Result<Vec<u64>>>;
     /// The regions that have edges, and how far each has reported its usage.
@@ -68,8 +78,14 @@ pub trait Source: Send + Sync + 'static {
     fn explain<'a>(&'a self, id: &'a str) -> BoxFuture<'a, Result<Explanation>>;
     /// Requests that recently failed through no fault of their clients.
     fn failures(&self, query: FailureQuery) -> BoxFuture<'_, Result<FailureList>>;
-    /// Spend limits and their use.
-    fn budgets(&self, owners: Vec<Owner>) -> BoxFuture<'_, Result<BudgetList>>;
+    /// The counters that enforce some limits.
+    fn counters(&self, query: CounterQuery) -> BoxFuture<'_, Result<BudgetList>>;
+    /// Those with a budget whose newest spend the usage totals may lack.
+    fn active_consumers(&self) -> BoxFuture<'_, Vec<Consumer>>;
+    /// The key's own spend limits. Keys with the same [`KeyInfo::policy`] have the same.
+    fn budgets_of(&self, key: &KeyInfo) -> Budgets {
+        key_policy(&key.policy).map(|policy| Budgets::of(&policy.limits, &policy.rules)).unwrap_or_default()
+    }
     /// Every limit that applies to the keys with these ids.
     fn limits_of(&self, keys: Vec<String>) -> BoxFuture<'_, Result<BudgetList>>;
     /// The use of capacity pools.
@@ -100,9 +116,17 @@ pub trait Source: Send + Sync + 'static {
     /// The names of keys by id, revoked ones included where they are known.
     fn key_names(&self, ids: BTreeSet<String>) -> BoxFuture<'_, Result<BTreeMap<String, String>>>;
 
-    /// The people of the personal keys and tokens among these ids of usage, revoked keys included.
-    fn people_of(&self, ids: &BTreeSet<String>) -> BTreeMap<String, Spender> {
-        ids.iter().filter_map(|id| Some((id.clone(), Spender::of_token(id)?))).collect()
+    /// Finds the people of ids of usage.
+    fn spenders(&self) -> SpenderLookup {
+        Arc::new(Spender::of_token)
+    }
+    /// The name of the issuer, and the position of its mapping, that a person's stored claims select.
+    fn mapping_of(&self, _person: &PersonId) -> Option<(String, usize)> {
+        None
+    }
+    /// The fingerprint of the mapping that a person's last token selected.
+    fn token_mapping(&self, _person: &PersonId) -> Option<u64> {
+        None
     }
     /// Whether sign-ins and personal keys can be stored. A standalone edge cannot.
     fn stores_people(&self) -> bool;
@@ -128,6 +152,9 @@ pub trait Source: Send + Sync + 'static {
     /// Whether such a record since a time (Unix milliseconds) may exist. `matches` gets actor and action. True if records that old are gone.
     fn has_record(&self, since_ms: u64, matches: &dyn Fn(&str, &str) -> bool) -> bool;
 }
+
+/// The person of a personal key or of tokens, by the id that usage has. Revoked keys are included.
+pub type SpenderLookup = Arc<dyn Fn(&str) -> Option<Spender> + Send + Sync>;
 
 /// The refresh tokens of a cluster. Only one node at a time gets each.
 pub trait RefreshTokens: Send + Sync {

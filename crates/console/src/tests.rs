@@ -1,6 +1,7 @@
 //! The whole console over a fixture, without a socket. `testkit/conformance/console` runs it in a browser against a real mesh.
 
 pub(crate) mod fixture;
+mod large_company;
 mod roles;
 mod verdict;
 
@@ -19,7 +20,6 @@ use tower_service::Service;
 
 use self::fixture::{Fixture, MARKUP};
 use crate::app::App;
-use crate::pages::{rankings, usage};
 use crate::session::{Identity, Purpose, Session, cookie_name};
 use crate::{Binding, ConsoleConfig, OidcConfig, PublicUrl, Role, server, sign_in_link};
 
@@ -238,8 +238,7 @@ async fn totals_are_exact_cached_until_they_change_and_say_which_regions_they_la
 async fn a_first_view_finds_the_weeks_that_were_read_ahead() {
     let console = Harness::new();
     let today = Period::day_of(console.app.clock.unix_millis()).number();
-    rankings::warm_up(&console.app.recorded, today).await.unwrap();
-    usage::warm_up(&console.app.recorded, today).await.unwrap();
+    console.app.recorded.read_ahead(&server::read_ahead(today)).await.unwrap();
     for page in ["/usage?days=365", "/rankings", "/rankings?by=app"] {
         console.source.reads.store(0, Ordering::Relaxed);
         assert_eq!(console.get(&console.cookie_of("viewer"), page).await.status, 200);

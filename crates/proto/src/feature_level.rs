@@ -56,7 +56,9 @@ impl Command {
             Some(Body::SetFeatureLevel(set)) if set.level > FeatureLevel::OLDEST.0 => return FeatureLevel(set.level),
             Some(Body::SetFeatureLevel(set)) => !set.record_key.is_empty(),
             Some(Body::RecordSignIn(sign_in)) => !sign_in.roles.is_empty() || !sign_in.refresh_token.is_empty(),
-            Some(Body::RecordToken(token)) => !token.sub.is_empty() || token.issued_at != 0 || !token.claims.is_empty(),
+            Some(Body::RecordToken(token)) => {
+                !token.sub.is_empty() || token.issued_at != 0 || !token.claims.is_empty() || token.mapping != 0
+            }
             Some(Body::Expire(expire)) => !expire.records.is_empty(),
             Some(Body::PutMember(put)) => put.member.as_ref().is_some_and(|member| !member.data_directory.is_empty()),
             Some(Body::ReturnRecords(_) | Body::RecordErasures(_) | Body::TakeRefreshTokens(_) | Body::RecordRefreshes(_)) => true,

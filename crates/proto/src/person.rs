@@ -37,6 +37,9 @@ impl RecordToken {
         if known.claims.is_empty() && !self.sub.is_empty() {
             person.sub.clone_from(&self.sub);
         }
+        if self.mapping != 0 {
+            person.token_mapping = self.mapping;
+        }
         if known.token_ids.len() < MOST_TOKEN_IDS && !known.token_ids.contains(&self.token_id) {
             person.token_ids.push(self.token_id.clone());
         }
@@ -61,6 +64,15 @@ const MOST_TOKEN_IDS: usize = 16;
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_token_is_news_only_if_it_has_another_mapping() {
+        let known = Person { token_ids: vec!["jwt:a:1".into()], token_mapping: 7, ..Person::default() };
+        let stored = |mapping| RecordToken { token_id: "jwt:a:1".into(), mapping, ..RecordToken::default() }.added_to(&known);
+        assert_eq!(stored(8).map(|person| person.token_mapping), Some(8));
+        assert_eq!(stored(7), None);
+        assert_eq!(stored(0), None, "a token without a mapping says nothing about it");
+    }
 
     #[test]
     fn a_token_names_only_somebody_who_has_neither_signed_in_nor_been_erased() {

@@ -11,9 +11,11 @@ use base64::Engine;
 use serde_json::{Value, json};
 use tidegate_admin::{AdminError, Token};
 use tidegate_console::market::{Market, author_of};
-use tidegate_console::{Catalog, Console, ConsoleConfig, IssuerInfo, KeyAccess, KeyInfo, ModelInfo, Policies, Prices, Source, Team, demo};
+use tidegate_console::{
+    Budgets, Catalog, Console, ConsoleConfig, IssuerInfo, KeyAccess, KeyInfo, MappingInfo, ModelInfo, Policies, Prices, Source, Team, demo,
+};
 use tidegate_edge::auth::{KeyAdmission, OwnerPolicy, Restrictions};
-use tidegate_edge::config::{IssuerConfig, MeshConfig};
+use tidegate_edge::config::{ClaimMapping, IssuerConfig, MeshConfig};
 use tidegate_ledger::{Money, Rate};
 use tidegate_quota::{Dimension, Limit, TokenKind, Window};
 
@@ -60,27 +62,37 @@ fn catalog_of(mesh: &MeshConfig, countries: &BTreeMap<String, String>) -> Result
         organisation: one.name.clone(),
         workspace: None,
         limits: limits_json(&one.limits),
+        budgets: Budgets::of(&one.limits, &one.rules),
         alerts: one.rules.alerts.clone(),
     });
     let workspaces = mesh.workspaces.iter().map(|one| Team {
         organisation: one.organisation.clone(),
         workspace: Some(one.name.clone()),
         limits: limits_json(&one.limits),
+        budgets: Budgets::of(&one.limits, &one.rules),
         alerts: one.rules.alerts.clone(),
     });
     let prices = mesh.endpoints.iter().map(|endpoint| Prices::of(&endpoint.prices)).collect();
+    let mapping_info = |mapping: &ClaimMapping| MappingInfo {
+        fingerprint: mapping.fingerprint(),
+        claims: mapping.claims.clone(),
+        workspace: mapping.workspace.clone(),
+        budgets: Budgets::of(&mapping.policy.limits, &mapping.policy.rules),
+        alerts: mapping.policy.rules.alerts.clone(),
+    };
     let issuers = mesh.issuers.iter().map(|one| IssuerInfo {
         name: one.name.clone(),
         issuer: one.issuer.clone(),
         subject_claim: one.subject_claim.clone(),
         disabled_subjects: one.disabled_subjects.clone(),
-        mappings: one.mappings.iter().map(|mapping| mapping.claims.clone()).collect(),
+        mappings: one.mappings.iter().map(mapping_info).collect(),
     });
     let catalog = Catalog::new(snapshot, models.collect(), prices, organisations.chain(workspaces).collect());
     let policies = Policies {
         guardrails: mesh.policies.guardrails.iter().map(|one| (one.name.to_string(), one.action.as_str().to_owned())).collect(),
         classes: mesh.policies.classes.clone(),
         alerts: mesh.defaults.rules.alerts.clone(),
+        trust_user: mesh.defaults.rules.trust_user,
         has_experiments: !mesh.policies.experiments.is_empty(),
         max_key_lifetime: mesh.defaults.max_key_lifetime,
         has_pools: !mesh.policies.pools.is_empty(),

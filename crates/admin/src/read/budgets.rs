@@ -40,12 +40,39 @@ pub enum Owner {
     Key(String),
 }
 
+/// The counters to read. The quota store cannot list its counters, so each is named.
+#[derive(Debug, Default, Clone, Serialize, Deserialize)]
+pub struct CounterQuery {
+    /// Their own budgets are in [`BudgetList::budgets`].
+    pub owners: Vec<Owner>,
+    /// Their counters of budgets per user and of mappings are in [`BudgetList::users`].
+    pub users: Vec<Consumer>,
+    /// Every limit that can reject their requests is in [`BudgetList::budgets`] or [`BudgetList::rates`].
+    pub limits_of: Vec<Consumer>,
+}
+
+impl CounterQuery {
+    /// An edge reads this many entries of each list. Each is one call to the store that also enforces limits.
+    pub const MOST: usize = 500;
+}
+
+/// Who sends requests: an API key, one of its end users, or the holder of tokens.
+#[derive(Debug, Default, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct Consumer {
+    /// The id of the key, or that under which the tokens are counted.
+    pub key: String,
+    /// The end user that the key names.
+    pub end_user: Option<String>,
+    /// For tokens: the position of their mapping in its issuer's list. An edge that has not seen them goes by it.
+    pub mapping: Option<usize>,
+}
+
 /// Spend limits and their use.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct BudgetList {
     /// One for each limit and each place that counts it.
     pub budgets: Vec<Budget>,
-    /// For limits per user: the users with the highest spend, among those who were active within a day.
+    /// For limits per user: the users with the highest spend, among those who were active on any edge within a day.
     #[serde(default)]
     pub users: Vec<Budget>,
     /// Only where the limits of single keys were asked for.

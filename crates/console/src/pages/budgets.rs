@@ -1,43 +1,49 @@
 //! The Budgets page: what is left of each spend limit, and when it will run out.
+//!
+//! A company may have 100,000 counters, and each is a call to the store that enforces limits. So the usage totals rank them, and a page reads only
+//! the fullest, the active and those that it shows.
 
+mod estimate;
+mod file;
+mod list;
 pub(super) mod own;
 mod view;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::ControlFlow;
+use std::ops::Range;
+use std::sync::Arc;
 
 use axum::response::Response;
+use foldhash::HashMap;
 use maud::html;
 use serde::Serialize;
 use serde_json::Value;
 use tidegate_admin::Result;
 use tidegate_admin::api::PolicyOutline;
-use tidegate_admin::read::{Budget, Owner};
-use tidegate_identity::PersonId;
+use tidegate_admin::read::{Budget, Consumer};
 use tidegate_ledger::{Facet, Money, UnixMillis};
 
+use self::list::{Counter, Entry, Level, Place, SetOn};
 use super::breakdown;
 use super::fields::text;
-use super::spenders::Spenders;
 use super::statement::Month;
-use crate::access::{Right, Scope};
-use crate::catalog::{Catalog, Team};
-use crate::context::{Context, Page};
-use crate::csv;
+use crate::access::Scope;
+use crate::catalog::Catalog;
+use crate::context::{Context, Format, Page};
 use crate::data::Slice;
-use crate::ui::{self, Paging, format};
+use crate::ui::{self, Paging};
 
 /// One limit; or one region of it, where each region has the whole amount.
 #[derive(Serialize)]
 struct Row {
-    owner: Owner,
-    name: String,
+    owner: SetOn,
+    name: Arc<str>,
     /// `day`, `week`, `month`, `total` or `prepaid`.
-    period: String,
-    model: Option<String>,
-    provider: Option<String>,
+    period: &'static str,
+    model: Option<Arc<str>>,
+    provider: Option<Arc<str>>,
     /// Null for a limit that all regions share.
-    counted_in: Option<String>,
+    counted_in: Option<Arc<str>>,
     /// Each user has the whole amount. See `users`.
     per_user: bool,
     shadow: bool,
@@ -51,6 +57,11 @@ struct Row {
     runs_out_at: Option<UnixMillis>,
     /// For a limit per user: those who are closest to its end, the closest first.
     users: Vec<User>,
+    /// How many users have spent some of it.
+    user_count: usize,
+    /// For a limit per user: the value of the parameter `limit` that lists all of them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    id: Option<String>,
     /// The percentage of use from which it warns.
     warn_at: Option<u8>,
     /// The webhooks that get its alerts.
@@ -58,85 +69,70 @@ struct Row {
     #[serde(skip)]
     is_per_edge: bool,
     #[serde(skip)]
-    limit: Budget,
+    share: f64,
+    #[serde(skip)]
+    level: Level,
 }
 
-/// One of those who have spent the most of a limit per user.
+/// Somebody who has spent some of a limit per user.
 #[derive(Serialize)]
 struct User {
-    /// Only for viewers who see everybody's keys.
-    name: Option<String>,
+    /// That of a person, an end user, or a key that has neither.
+    id: String,
+    name: String,
     used_micro_usd: u64,
     /// With their grant.
     limit_micro_usd: u64,
     rejecting: bool,
 }
 
+/// By owner, and by region unless the limit is global: the average spend of a day.
+type DailySpend = HashMap<(SetOn, Option<Arc<str>>), Money>;
+
 pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
-    let owners = owners(cx)?;
     let catalog = cx.catalog()?;
-    let paging = Paging::new(cx.query.number("page")?, 100, owners.len());
-    let names: BTreeMap<Owner, String> = paging.of(&owners).iter().cloned().collect();
-    let list = cx.data.budgets(names.keys().cloned().collect()).await?;
-    if !list.missing.is_empty() {
-        cx.lacks(format!("No counts from {}. What was used there is missing.", format::list(&list.missing, 5)));
+    let mut entries = estimate::load(cx, &catalog).await;
+    let chosen = cx.query.get("limit");
+    if let Some(id) = chosen {
+        entries.retain(|entry| entry.is_per_user() && entry.id() == id);
     }
-    if list.budgets.is_empty() && list.missing.is_empty() && !names.is_empty() {
-        cx.lacks("No edge has reported the counts of budgets.".to_owned());
+    if cx.format()? == Format::Csv {
+        return file::download(cx, entries).await;
     }
-    let mut rows = Vec::new();
-    let mut users = combined(list.users);
-    users.sort_by(|a, b| b.rejecting.cmp(&a.rejecting).then(share_of(b).total_cmp(&share_of(a))));
-    for budget in combined(list.budgets) {
-        let daily = if budget.since_ms.is_none() { cx.optional("Usage", daily_spend(cx, &budget).await).flatten() } else { None };
-        let limit = limit_of(&budget);
-        let user = |one: &Budget| User {
-            name: user_name(cx, one),
-            used_micro_usd: one.used_micro_usd,
-            limit_micro_usd: one.amount_micro_usd,
-            rejecting: one.rejecting,
-        };
-        let is_of_limit = |one: &&Budget| Budget { amount_micro_usd: limit.amount_micro_usd, ..limit_of(one) } == limit;
-        rows.push(Row {
-            name: names.get(&budget.owner).cloned().unwrap_or_default(),
-            period: period(&budget).to_owned(),
-            counted_in: (!budget.global).then(|| budget.edge.clone().unwrap_or_else(|| budget.region.clone())),
-            runs_out_at: runs_out(&budget, daily, cx.now_ms).filter(|_| !budget.per_user).map(UnixMillis),
-            resets_at: budget.resets_ms.map(UnixMillis),
-            limit_micro_usd: budget.amount_micro_usd,
-            used_micro_usd: budget.used_micro_usd,
-            rejecting: budget.rejecting || users.iter().filter(is_of_limit).any(|one| one.rejecting),
-            users: users.iter().filter(is_of_limit).take(5).map(user).collect(),
-            warn_at: budget.warn_at,
-            alerts: webhooks(cx, &catalog, &budget.owner),
-            is_per_edge: budget.edge.is_some(),
-            per_user: budget.per_user,
-            shadow: budget.shadow,
-            model: budget.model,
-            provider: budget.provider,
-            owner: budget.owner,
-            limit,
-        });
+
+    let fullest = list::fullest(&entries, FULLEST);
+    let is_counted = list::read_counters(cx, &mut entries, fullest).await;
+    list::sort(&mut entries);
+    let count = |level| entries.iter().filter(|entry| entry.level(cx.now_ms) == level).count();
+    let counts = [entries.len(), count(Level::Near), count(Level::UsedUp)];
+
+    // A page has either limits with their first users, or the users of one limit.
+    let total = if chosen.is_some() { entries.first().map_or(0, |entry| entry.counters.len()) } else { entries.len() };
+    let paging = Paging::new(cx.query.number("page")?, PAGE, total);
+    let on_page = paging.skipped()..total.min(paging.skipped() + PAGE);
+    let (shown, users) = if chosen.is_some() { (&mut entries[..], on_page) } else { (&mut entries[on_page], 0..LISTED_USERS) };
+    if is_counted {
+        let rest = list::uncounted(shown, &users);
+        list::read_counters(cx, shown, rest).await;
     }
-    rows.sort_by(|a, b| share(b).total_cmp(&share(a)));
-    let own = match cx.scope.key.clone().map(|key| vec![key]).or_else(|| cx.data.own_keys()).filter(|keys| !keys.is_empty()) {
-        Some(keys) => Some(own::load(cx, keys).await),
-        None => None,
-    };
+    let daily = cx.optional("Usage", daily_spend(cx, shown).await).unwrap_or_default();
+    let limits: Vec<Vec<Row>> = shown.iter().map(|entry| rows(cx, &catalog, entry, &users, &daily)).collect();
+
+    let own_keys = own::keys_of_viewer(cx, &catalog);
+    let own = if own_keys.is_empty() || chosen.is_some() { None } else { Some(own::load(cx, own_keys).await) };
     let month = cx.optional("Usage", Month::containing(cx.now_ms).usage(cx, &Slice::days(&[])).await);
-    let charged = month.map(|used| breakdown::sum(used.iter().flat_map(|groups| groups.iter())).charged);
+    let charged = month.map(|groups| breakdown::sum(groups.iter()).charged);
     let note = "From the counters that enforce the limits, so running requests count too. The forecast assumes the average rate of the period so far, or of the last 7 days for a total.";
-    let limits = view::by_limit(&rows);
-    cx.respond(&rows, Some(|rows| as_csv(rows)), || Page {
+    cx.respond_beside_csv(&Vec::from_iter(limits.iter().flatten()), || Page {
         title: "Budgets".into(),
         controls: view::new_budget(cx),
         body: html! {
             @if let Some(own) = &own { (own::card(cx, "Limits that apply to you", own)) }
-            @if !rows.is_empty() {
-                (view::tiles(&limits, charged))
+            @if chosen.is_some() {
+                section.card { (view::users(cx, limits.iter().flatten().next())) (paging.links(&cx.here())) }
+            } @else if !limits.is_empty() {
+                (view::tiles(counts, charged))
                 section.card { (view::table(cx, &limits)) (paging.links(&cx.here())) p.note { (note) } }
-            } @else if !names.is_empty() {
-                section.card { (ui::empty("The counts of the budgets are missing", "Spend limits are configured, but no edge has reported what is used of them.")) }
             } @else if own.is_none() {
                 section.card { (ui::empty("No budgets", "Give a key, workspace or organization a spend limit under Keys and teams, or in its `limits`.")) }
             }
@@ -145,58 +141,71 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     })
 }
 
-/// A person, an end user, or the name of a key that has neither.
-fn user_name(cx: &Context<'_>, budget: &Budget) -> Option<String> {
-    let user = budget.user.as_deref().filter(|_| cx.rights.has(Right::Names))?;
-    if let Some(person) = Spenders::load(cx, [user]).of(user) {
-        return Some(person.name.clone());
+/// One for each place that counts the limit, the fullest first. `users` are the positions of those to name.
+fn rows(cx: &Context<'_>, catalog: &Catalog, entry: &Entry, users: &Range<usize>, daily: &DailySpend) -> Vec<Row> {
+    let limit = &entry.limit;
+    let alerts = webhooks(cx, catalog, &entry.set_on);
+    let row = |place: &Place| Row {
+        owner: entry.set_on.clone(),
+        name: Arc::clone(&entry.name),
+        period: entry.period_name(),
+        model: limit.model.clone(),
+        provider: limit.provider.clone(),
+        counted_in: place.name.clone(),
+        per_user: entry.is_per_user(),
+        shadow: limit.shadow,
+        limit_micro_usd: entry.amount(),
+        used_micro_usd: place.used(),
+        rejecting: place.rejecting || (entry.is_per_user() && entry.counters.iter().any(Counter::is_rejecting)),
+        resets_at: entry.period.as_ref().map(|period| UnixMillis(period.end)),
+        runs_out_at: entry.runs_out(place, daily, cx.now_ms).map(UnixMillis),
+        users: entry.counters.iter().take(users.end).skip(users.start).filter_map(|counter| user(cx, counter)).collect(),
+        user_count: if entry.is_per_user() { entry.counters.len() } else { 0 },
+        id: entry.is_per_user().then(|| entry.id()),
+        warn_at: limit.warn_at,
+        alerts: alerts.clone(),
+        is_per_edge: place.is_edge,
+        share: entry.share(),
+        level: entry.level(cx.now_ms),
+    };
+    entry.places(cx).iter().map(row).collect()
+}
+
+/// With their fullest place. `None` for a counter that is shared.
+fn user(cx: &Context<'_>, counter: &Counter) -> Option<User> {
+    let (id, name) = id_and_name(cx, counter.consumer.as_deref()?);
+    let used_micro_usd = counter.places.iter().map(Place::used).max().unwrap_or_default();
+    Some(User { id, name, used_micro_usd, limit_micro_usd: counter.amount, rejecting: counter.is_rejecting() })
+}
+
+/// Of an end user, a person, or a key that has neither.
+fn id_and_name(cx: &Context<'_>, consumer: &Consumer) -> (String, String) {
+    if let Some(user) = &consumer.end_user {
+        return (user.clone(), user.clone());
     }
-    let subject = || PersonId::parse(user).map_or_else(|| user.to_owned(), |person| person.subject().to_owned());
-    Some(cx.data.key(user).map_or_else(subject, |key| format!("key {}", key.name)))
+    if let Some(person) = cx.data.spender(&consumer.key) {
+        return (person.id, person.name);
+    }
+    let name = cx.data.key(&consumer.key).map_or_else(|| consumer.key.clone(), |key| key.name);
+    (consumer.key.clone(), format!("key {name}"))
 }
 
 /// Those of the owner and of the levels above it.
-fn webhooks(cx: &Context<'_>, catalog: &Catalog, owner: &Owner) -> Vec<String> {
+fn webhooks(cx: &Context<'_>, catalog: &Catalog, owner: &SetOn) -> Vec<String> {
+    let mut all: BTreeSet<String> = catalog.policies.alerts.iter().cloned().collect();
     let (scope, policy) = match owner {
-        Owner::Organisation(name) => (Scope::of(Some(name), None), Value::Null),
-        Owner::Workspace(name) => (Scope::of(catalog.organisation_of(name), Some(name)), Value::Null),
-        Owner::Key(id) => cx.data.key(id).map(|key| (key.scope(), key.policy())).unwrap_or_default(),
-    };
-    let above = catalog.teams.iter().filter(|team| Scope::of(Some(&team.organisation), team.workspace.as_deref()).contains(&scope));
-    let inherited = catalog.policies.alerts.iter().chain(above.flat_map(|team| &team.alerts)).map(String::as_str);
-    inherited
-        .chain(PolicyOutline::of(&policy).rules.alerts.iter().map(text))
-        .collect::<BTreeSet<_>>()
-        .into_iter()
-        .map(str::to_owned)
-        .collect()
-}
-
-/// Without what differs between its counters.
-fn limit_of(budget: &Budget) -> Budget {
-    Budget { region: String::new(), edge: None, user: None, used_micro_usd: 0, rejecting: false, ..budget.clone() }
-}
-
-/// The teams and keys of the scope that have a spend limit, with their names.
-fn owners(cx: &Context<'_>) -> Result<Vec<(Owner, String)>> {
-    let catalog = cx.catalog()?;
-    let teams = catalog.teams.iter().filter(|team| {
-        cx.scope.contains(&Scope::of(Some(&team.organisation), team.workspace.as_deref()))
-            && team.limits.iter().any(|limit| limit.to_string().contains("spend_"))
-    });
-    let owner = |team: &Team| match &team.workspace {
-        Some(workspace) => (Owner::Workspace(workspace.clone()), workspace.clone()),
-        None => (Owner::Organisation(team.organisation.clone()), team.organisation.clone()),
-    };
-    let mut owners: Vec<(Owner, String)> = teams.map(owner).collect();
-    // Whoever sees the totals of a key sees its budget.
-    cx.data.keys(None, &mut |key| {
-        if key.policy.windows(6).any(|text| text == b"spend_") {
-            owners.push((Owner::Key(key.id), key.name));
+        SetOn::Organisation(name) => (Scope::of(Some(name), None), Value::Null),
+        SetOn::Workspace(name) => (Scope::of(catalog.organisation_of(name), Some(name)), Value::Null),
+        SetOn::Key(id) => cx.data.key(id).map(|key| (key.scope(), key.policy())).unwrap_or_default(),
+        SetOn::Mapping(_) => {
+            let mapping = owner.mapping(catalog);
+            all.extend(mapping.iter().flat_map(|mapping| &mapping.alerts).cloned());
+            (mapping.map(|mapping| catalog.scope_of(mapping)).unwrap_or_default(), Value::Null)
         }
-        ControlFlow::Continue(())
-    });
-    Ok(owners)
+    };
+    all.extend(catalog.teams_of(scope.organisation.as_deref(), scope.workspace.as_deref()).flat_map(|team| &team.alerts).cloned());
+    all.extend(PolicyOutline::of(&policy).rules.alerts.iter().map(|name| text(name).to_owned()));
+    all.into_iter().collect()
 }
 
 /// Adds up the regions of a limit that they share. Of a regional limit, the places that have used nothing are left out unless all are such.
@@ -218,41 +227,49 @@ pub(super) fn combined(budgets: Vec<Budget>) -> Vec<Budget> {
     limits.into_iter().flat_map(rows).collect()
 }
 
-/// The owner's average spend of the last 7 days, for a limit that counts all of it.
-async fn daily_spend(cx: &Context<'_>, budget: &Budget) -> Result<Option<Money>> {
-    if budget.model.is_some() || budget.provider.is_some() {
-        return Ok(None);
-    }
-    let (facet, name) = match &budget.owner {
-        Owner::Organisation(name) => (Facet::Organisation, name),
-        Owner::Workspace(name) => (Facet::Workspace, name),
-        Owner::Key(id) => (Facet::Key, id),
+/// Over the last 7 days, of the owners of those limits that are totals.
+async fn daily_spend(cx: &Context<'_>, entries: &[Entry]) -> Result<DailySpend> {
+    let owners: BTreeSet<&SetOn> = entries.iter().filter(|entry| entry.needs_daily_spend()).map(|entry| &entry.set_on).collect();
+    let mut daily = DailySpend::default();
+    let mut add = |owner: SetOn, row: &tidegate_ledger::Row| {
+        if owners.contains(&owner) {
+            let of_day = Money::from_picodollars(row.totals.charged.picodollars() / 7);
+            *daily.entry((owner.clone(), Some(Arc::clone(&row.facets.region)))).or_default() += of_day;
+            *daily.entry((owner, None)).or_default() += of_day;
+        }
     };
     let week = cx.today() - 7..cx.today();
-    let used = cx.data.usage(&Slice::days(&[facet, Facet::Region]), std::slice::from_ref(&week)).await?;
-    let own = used[0].iter().filter(|group| *group.names[0] == **name && (budget.global || *group.names[1] == *budget.region));
-    Ok(Some(Money::from_picodollars(own.map(|group| group.totals.charged).sum::<Money>().picodollars() / 7)))
+    let keys: BTreeSet<&str> = owners.iter().filter_map(|owner| if let SetOn::Key(id) = owner { Some(&**id) } else { None }).collect();
+    let by_key = Slice::days(&[Facet::Key, Facet::Region]);
+    cx.data.scan_keys(&by_key, &keys, &week, &mut |row| add(SetOn::Key(Arc::clone(&row.facets.key)), row)).await?;
+    if keys.len() < owners.len() {
+        let mut add_teams = |row: &tidegate_ledger::Row| {
+            add(SetOn::Organisation(Arc::clone(&row.facets.organisation)), row);
+            add(SetOn::Workspace(Arc::clone(&row.facets.workspace)), row);
+        };
+        cx.data.scan(&Slice::days(&[Facet::Organisation, Facet::Workspace, Facet::Region]), &week, &mut add_teams).await?;
+    }
+    Ok(daily)
 }
 
-fn runs_out(budget: &Budget, daily: Option<Money>, now_ms: u64) -> Option<u64> {
-    let left = budget.amount_micro_usd.saturating_sub(budget.used_micro_usd) as f64;
-    let per_ms = match budget.since_ms {
-        Some(since_ms) => budget.used_micro_usd as f64 / now_ms.saturating_sub(since_ms).max(1) as f64,
+/// `period` is in Unix milliseconds. Without one, the rate is `daily`.
+fn runs_out([amount, used]: [u64; 2], period: Option<&Range<u64>>, daily: Option<Money>, now_ms: u64) -> Option<u64> {
+    let left = amount.saturating_sub(used) as f64;
+    let per_ms = match period {
+        Some(period) => used as f64 / now_ms.saturating_sub(period.start).max(1) as f64,
         None => daily.map_or(0.0, |daily| daily.picodollars() as f64 / 1e6 / 86_400_000.0),
     };
     let in_ms = if left == 0.0 { 0.0 } else { crate::market::ratio(left, per_ms)? };
-    Some(now_ms.saturating_add(in_ms as u64)).filter(|at| *at < budget.resets_ms.unwrap_or(now_ms + LONGEST_FORECAST_MS))
+    Some(now_ms.saturating_add(in_ms as u64)).filter(|at| *at < period.map_or(now_ms + LONGEST_FORECAST_MS, |period| period.end))
 }
 
-/// Of a limit per user: that of the user who has spent the most.
-fn share(row: &Row) -> f64 {
-    let of_user = || row.users.first().map_or((0, row.limit_micro_usd), |user| (user.used_micro_usd, user.limit_micro_usd));
-    let (used, limit) = if row.per_user { of_user() } else { (row.used_micro_usd, row.limit_micro_usd) };
-    crate::market::ratio(used as f64, limit as f64).unwrap_or(1.0)
+/// A limit of nothing is used up.
+fn share(used: u64, amount: u64) -> f64 {
+    crate::market::ratio(used as f64, amount as f64).unwrap_or(1.0)
 }
 
 pub(super) fn share_of(budget: &Budget) -> f64 {
-    crate::market::ratio(budget.used_micro_usd as f64, budget.amount_micro_usd as f64).unwrap_or(1.0)
+    share(budget.used_micro_usd, budget.amount_micro_usd)
 }
 
 pub(super) fn period(budget: &Budget) -> &str {
@@ -263,35 +280,17 @@ pub(super) fn usd(micro_dollars: u64) -> Money {
     Money::from_picodollars(i128::from(micro_dollars) * 1_000_000)
 }
 
-fn kind(owner: &Owner) -> &'static str {
-    match owner {
-        Owner::Organisation(_) => "organization",
-        Owner::Workspace(_) => "workspace",
-        Owner::Key(_) => "key",
-    }
-}
-
-fn as_csv(rows: &[Row]) -> String {
-    let line = |row: &Row| {
-        let [model, provider, place] = [&row.model, &row.provider, &row.counted_in].map(|text| text.clone().unwrap_or_default());
-        let [limit, used] = [row.limit_micro_usd, row.used_micro_usd].map(|amount| usd(amount).to_string());
-        let used = if row.per_user { String::new() } else { used };
-        let [resets, runs_out] = [row.resets_at, row.runs_out_at].map(csv::optional);
-        let kind = kind(&row.owner).to_owned();
-        let per_user = row.per_user.to_string();
-        [kind, row.name.clone(), row.period.clone(), model, provider, place, limit, used, resets, runs_out, per_user]
-    };
-    csv::table(
-        ["kind", "name", "period", "model", "provider", "counted_in", "limit_usd", "used_usd", "resets_at", "runs_out_at", "per_user"],
-        rows.iter().map(line),
-    )
-}
-
+const PAGE: usize = 100;
+const LISTED_USERS: usize = 5;
+/// More than a page, because the usage totals rank some limits too high or too low: they lack grants and running requests.
+const FULLEST: usize = 200;
 /// Ten years.
 const LONGEST_FORECAST_MS: u64 = 3_650 * 86_400_000;
 
 #[cfg(test)]
 mod tests {
+    use tidegate_admin::read::Owner;
+
     use super::*;
     use crate::tests::fixture::budget;
 
@@ -309,10 +308,9 @@ mod tests {
 
     #[test]
     fn the_forecast_extends_the_rate_so_far_and_ends_with_the_period() {
-        let periodic = |used| Budget { since_ms: Some(1_000), resets_ms: Some(2_000), ..budget(Owner::Key("k".into()), 100, used) };
-        assert_eq!([0, 20, 50, 120].map(|used| runs_out(&periodic(used), None, 1_250)), [None, None, Some(1_500), Some(1_250)]);
-        let total = Budget { since_ms: None, resets_ms: None, ..periodic(40) };
-        assert_eq!(runs_out(&total, Some(usd(30)), 0).map(|at| (at + 1) / 86_400_000), Some(2));
-        assert_eq!(runs_out(&total, None, 0), None);
+        let periodic = |used| runs_out([100, used], Some(&(1_000..2_000)), None, 1_250);
+        assert_eq!([0, 20, 50, 120].map(periodic), [None, None, Some(1_500), Some(1_250)]);
+        assert_eq!(runs_out([100, 40], None, Some(usd(30)), 0).map(|at| (at + 1) / 86_400_000), Some(2));
+        assert_eq!(runs_out([100, 40], None, None, 0), None);
     }
 }

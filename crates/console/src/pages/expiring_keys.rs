@@ -1,11 +1,12 @@
 //! API keys that are in use and about to expire, and their banner.
 
-use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
+use std::ops::ControlFlow;
+use std::sync::Arc;
 
 use maud::{Markup, html};
 use serde::Serialize;
-use tidegate_ledger::{Facet, UnixMillis};
+use tidegate_ledger::{Facet, Row, UnixMillis};
 
 use crate::context::Context;
 use crate::data::Slice;
@@ -20,21 +21,25 @@ pub(super) struct ExpiringKey {
 
 /// Those that had requests in the last week, and expire within the next. The first to expire comes first.
 pub(super) async fn load(cx: &Context<'_>) -> Vec<ExpiringKey> {
-    let today = cx.today();
-    let slice = Slice::days(&[Facet::Key]);
-    // The page says by itself that usage is missing.
-    let used = cx.data.usage(&slice, &[today.saturating_sub(DAYS)..today, today..today + 1]).await.unwrap_or_default();
-    let mut requests = BTreeMap::<&str, u64>::new();
-    for group in used.iter().flat_map(|groups| groups.iter()) {
-        *requests.entry(&group.names[0]).or_default() += group.totals.requests;
-    }
-    let mut busiest = Vec::from_iter(requests);
-    busiest.sort_by_key(|(_, requests)| Reverse(*requests));
     let soon = cx.now_ms..cx.now_ms + u64::from(DAYS) * 86_400_000;
-    let keys = busiest.into_iter().take(MOST_KEYS).filter_map(|(id, _)| cx.data.key(id)).filter(|key| !key.disabled);
-    let dated = keys
-        .filter_map(|key| Some(ExpiringKey { expires_at: UnixMillis(key.expires_at?.saturating_mul(1_000)), id: key.id, name: key.name }));
-    let mut expiring: Vec<ExpiringKey> = dated.filter(|key| soon.contains(&key.expires_at.0)).collect();
+    let mut expiring = Vec::new();
+    cx.data.keys(None, &mut |key| {
+        let expires_ms = key.expires_at.unwrap_or_default().saturating_mul(1_000);
+        if !key.disabled && soon.contains(&expires_ms) {
+            expiring.push(ExpiringKey { expires_at: UnixMillis(expires_ms), id: key.id, name: key.name });
+        }
+        ControlFlow::Continue(())
+    });
+
+    let mut used = BTreeSet::new();
+    let mut add = |row: &Row| {
+        used.insert(Arc::clone(&row.facets.key));
+    };
+    let ids = expiring.iter().map(|key| &*key.id).collect();
+    let days = cx.today().saturating_sub(DAYS)..cx.today() + 1;
+    // The page says by itself that usage is missing.
+    let _ = cx.data.scan_keys(&Slice::days(&[Facet::Key]), &ids, &days, &mut add).await;
+    expiring.retain(|key| used.contains(&*key.id));
     expiring.sort_by_key(|key| key.expires_at.0);
     expiring
 }
@@ -54,5 +59,3 @@ pub(super) fn banner(keys: &[ExpiringKey]) -> Markup {
 }
 
 const DAYS: u32 = 7;
-/// Bounds the work of a page.
-const MOST_KEYS: usize = 5_000;

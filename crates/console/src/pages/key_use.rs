@@ -1,20 +1,21 @@
 //! When each key of a scope was last used, and what it was charged.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use foldhash::HashMap;
-use tidegate_ledger::{Facet, Money, Period};
+use tidegate_ledger::{Facet, Money, Period, Row};
 
 use crate::context::Context;
 use crate::data::Slice;
 use crate::source::KeyInfo;
 use crate::ui::format;
 
-/// How many days back each range of usage begins and ends, and its label. Single days would take too much of the cache with many keys.
-const AGES: [(u32, u32, &str); 4] = [(0, 0, "Today"), (1, 1, "Yesterday"), (6, 2, "Within 7 days"), (29, 7, "Within 30 days")];
+/// How many days back each age reaches, and its label.
+const AGES: [(u32, &str); 4] = [(0, "Today"), (1, "Yesterday"), (6, "Within 7 days"), (29, "Within 30 days")];
 
 /// By the id of the key, or of a person's tokens.
-pub(super) struct KeyUse(pub(super) HashMap<Arc<str>, Use>);
+pub(super) struct KeyUse(HashMap<Arc<str>, Use>);
 
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Use {
@@ -26,18 +27,24 @@ pub(super) struct Use {
 }
 
 impl KeyUse {
-    /// `None` if usage cannot be read, which the page then says.
-    pub(super) async fn load(cx: &Context<'_>, key: Option<&str>) -> Option<Self> {
-        let ranges = AGES.map(|(first, last, _)| cx.today() - first..cx.today() - last + 1);
-        let used = cx.optional("Usage", cx.data.usage(&Slice::days(&[Facet::Key]).of_key(key), &ranges).await)?;
+    /// Of these keys, or of all, which reads every row of 30 days. `None` if usage cannot be read, which the page then says.
+    pub(super) async fn load(cx: &Context<'_>, keys: Option<&BTreeSet<&str>>) -> Option<Self> {
+        let today = cx.today();
         let mut all = HashMap::<Arc<str>, Use>::default();
-        for (age, groups) in used.iter().enumerate() {
-            for group in groups.iter() {
-                let month = group.totals.charged;
-                let sum = all.entry(Arc::clone(&group.names[0])).or_default();
-                *sum = sum.and(Use { age, week: if AGES[age].0 < 7 { month } else { Money::ZERO }, month });
-            }
-        }
+        let mut add = |row: &Row| {
+            let days_ago = today.saturating_sub(row.period.number());
+            let age = AGES.partition_point(|(days, _)| *days < days_ago);
+            let month = row.totals.charged;
+            let sum = all.entry(Arc::clone(&row.facets.key)).or_default();
+            *sum = sum.and(Use { age, week: if days_ago < 7 { month } else { Money::ZERO }, month });
+        };
+        let slice = Slice::days(&[Facet::Key]).day_by_day();
+        let days = today - 29..today + 1;
+        let result = match keys {
+            Some(keys) => cx.data.scan_keys(&slice, keys, &days, &mut add).await,
+            None => cx.data.scan(&slice, &days, &mut add).await,
+        };
+        cx.optional("Usage", result)?;
         Some(Self(all))
     }
 
@@ -73,6 +80,11 @@ impl Default for Use {
 impl Use {
     pub(super) fn and(self, other: Self) -> Self {
         Self { age: self.age.min(other.age), week: self.week + other.week, month: self.month + other.month }
+    }
+
+    /// Whether there was any within 30 days.
+    pub(super) fn is_recent(self) -> bool {
+        self.age < AGES.len()
     }
 
     pub(super) fn last(self) -> &'static str {

@@ -19,7 +19,7 @@ use super::key_use::{KeyUse, add_last_use, last_use};
 use super::{limits, teams};
 use crate::access::{Right, Scope};
 use crate::catalog::{Catalog, Team};
-use crate::context::{Context, Format, Page};
+use crate::context::{Context, CsvFile, Format, Page};
 use crate::csv;
 use crate::params::{Choice, choice};
 use crate::source::KeyInfo;
@@ -56,53 +56,56 @@ fn teams_in_scope<'c>(cx: &Context<'_>, catalog: &'c Catalog) -> Vec<&'c Team> {
     catalog.teams.iter().filter(|team| cx.scope.contains(&Scope::of(Some(&team.organisation), team.workspace.as_deref()))).collect()
 }
 
-/// One page of the keys that pass the search, and the cursor of the next. A download has all keys.
-fn list(cx: &Context<'_>, used: Option<&KeyUse>) -> Result<(Vec<KeyInfo>, Option<String>)> {
-    let format = cx.format()?;
+/// The ids of the keys that pass the search and follow the cursor, in their order. There is at most one more than `most`.
+fn list(cx: &Context<'_>, order: Order, used: Option<&KeyUse>, most: usize) -> Vec<String> {
     let search = cx.query.get("q").map(str::to_lowercase);
     let cursor = cx.query.get("cursor");
-    let order = cx.query.choice("sort", &ORDERS)?.map_or(if format == Format::Html { Order::Name } else { Order::Id }, |order| order.value);
-    let size = if format == Format::Csv { usize::MAX } else { PAGE };
-    let mut keys = Vec::new();
+    let place = |key: KeyInfo| {
+        let used = || used.map(|used| used.of(&key.id)).unwrap_or_default();
+        let first = match order {
+            Order::Charged => -used().week.picodollars(),
+            Order::LastUse => used().age as i128,
+            Order::Newest => -i128::from(key.created_at.unwrap_or_default()),
+            Order::Name | Order::Id => 0,
+        };
+        (first, if order == Order::Id { String::new() } else { key.name.to_lowercase() }, key.id)
+    };
+    let mut places = Vec::new();
     // The source has them in the order of their ids, so that order needs only one page of them.
     cx.data.keys(cursor.filter(|_| order == Order::Id), &mut |key| {
         let is_found = |search: &String| [&key.name, &key.id, &key.creator].iter().any(|text| text.to_lowercase().contains(search));
         if cx.data.shows_details(&key) && search.as_ref().is_none_or(is_found) {
-            keys.push(key);
+            places.push(place(key));
         }
-        if order == Order::Id && keys.len() > size { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        if order == Order::Id && places.len() > most { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     });
-    if order != Order::Id {
-        let place = |key: &KeyInfo| {
-            let used = || used.map(|used| used.of(&key.id)).unwrap_or_default();
-            let first = match order {
-                Order::Charged => -used().week.picodollars(),
-                Order::LastUse => used().age as i128,
-                Order::Newest => -i128::from(key.created_at.unwrap_or_default()),
-                Order::Name | Order::Id => 0,
-            };
-            (first, key.name.to_lowercase())
-        };
-        let mut places: Vec<_> = keys.iter().map(place).zip(0..).collect();
-        places.sort();
-        let skipped = cursor.and_then(|last| places.iter().position(|(_, at): &(_, usize)| keys[*at].id == last)).map_or(0, |at| at + 1);
-        keys = places[skipped..].iter().take(size.saturating_add(1)).map(|(_, at)| std::mem::take(&mut keys[*at])).collect();
-    }
-    let next_cursor = (keys.len() > size).then(|| keys[size - 1].id.clone());
-    keys.truncate(size);
-    Ok((keys, next_cursor))
+    places.sort_unstable();
+    let skipped = cursor.and_then(|last| places.iter().position(|(.., id)| id == last)).map_or(0, |at| at + 1);
+    places.into_iter().skip(skipped).take(most.saturating_add(1)).map(|(.., id)| id).collect()
 }
 
 pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let catalog = cx.catalog()?;
-    let used = KeyUse::load(cx, None).await;
-    let (mut keys, next_cursor) = list(cx, used.as_ref())?;
-    if cx.format()? != Format::Csv {
-        add_last_use(cx, &mut keys).await;
+    let format = cx.format()?;
+    let order = cx.query.choice("sort", &ORDERS)?.map_or(if format == Format::Html { Order::Name } else { Order::Id }, |order| order.value);
+    let is_by_use = matches!(order, Order::Charged | Order::LastUse);
+    let mut used = if is_by_use { KeyUse::load(cx, None).await } else { None };
+    if format == Format::Csv {
+        let ids = list(cx, order, used.as_ref(), usize::MAX);
+        return cx.stream_csv(cx.page_name(), &CSV_HEAD, |cx, file| Box::pin(write_csv(cx, file, ids))).await;
     }
+
+    let mut ids = list(cx, order, used.as_ref(), PAGE);
+    let next_cursor = (ids.len() > PAGE).then(|| ids[PAGE - 1].clone());
+    ids.truncate(PAGE);
+    if !is_by_use && format == Format::Html {
+        used = KeyUse::load(cx, Some(&ids.iter().map(String::as_str).collect())).await;
+    }
+    let mut keys: Vec<KeyInfo> = ids.iter().filter_map(|id| cx.data.key(id)).collect();
+    add_last_use(cx, &mut keys).await;
     let data = Keys { keys, next_cursor, teams: teams_in_scope(cx, &catalog) };
     let is_all = cx.rights.has(Right::AllDetails);
-    cx.respond(&data, Some(|data| as_csv(&data.keys)), || Page {
+    cx.respond_beside_csv(&data, || Page {
         title: "Keys and teams".into(),
         controls: html! { @if cx.may(Right::ChangeKeys) { a.button.primary href="#new-key" { "New key" } } },
         body: html! {
@@ -144,20 +147,18 @@ fn key_table(cx: &Context<'_>, data: &Keys<'_>, used: Option<&KeyUse>) -> Markup
     }
 }
 
-fn as_csv(keys: &[KeyInfo]) -> String {
-    let line = |key: &KeyInfo| {
-        let [organisation, workspace] = [&key.organisation, &key.workspace].map(|name| name.clone().unwrap_or_default());
+async fn write_csv(cx: &Context<'_>, file: &mut CsvFile, ids: Vec<String>) -> Result<()> {
+    for id in ids {
+        // It may have been revoked meanwhile.
+        let Some(key) = cx.data.key(&id) else { continue };
+        let policy = key.policy().to_string();
+        let [organisation, workspace] = [key.organisation, key.workspace].map(Option::unwrap_or_default);
         let [created, expires] =
             [key.created_at, key.expires_at].map(|at| csv::optional(at.map(|at| UnixMillis(at.saturating_mul(1_000)))));
-        let id = key.id.clone();
-        let name = key.name.clone();
-        let creator = key.creator.clone();
-        [id, name, organisation, workspace, key.disabled.to_string(), creator, created, expires, key.policy().to_string()]
-    };
-    csv::table(
-        ["id", "name", "organisation", "workspace", "disabled", "creator", "created_at", "expires_at", "policy"],
-        keys.iter().map(line),
-    )
+        file.write(csv::line([id, key.name, organisation, workspace, key.disabled.to_string(), key.creator, created, expires, policy]))
+            .await;
+    }
+    Ok(())
 }
 
 fn team_table(cx: &Context<'_>, teams: &[&Team]) -> Markup {
@@ -184,5 +185,6 @@ fn team_table(cx: &Context<'_>, teams: &[&Team]) -> Markup {
     }
 }
 
+const CSV_HEAD: [&str; 9] = ["id", "name", "organisation", "workspace", "disabled", "creator", "created_at", "expires_at", "policy"];
 const PAGE: usize = 50;
 const MOST_TEAMS: usize = 300;

@@ -1,25 +1,24 @@
 //! People with their keys, spend and budgets.
 
 pub(crate) mod changes;
+mod list;
 pub(crate) mod person;
-
-use std::collections::BTreeMap;
 
 use axum::response::Response;
 use maud::{Markup, html};
 use serde::Serialize;
 use serde_json::json;
 use tidegate_admin::Result;
-use tidegate_admin::api::{PeopleList, PersonView};
+use tidegate_admin::api::PersonView;
 use tidegate_admin::read::Budget;
 use tidegate_identity::PersonId;
 
+use self::list::People;
 use super::budgets;
 use super::key_use::{KeyUse, Use};
-use super::spenders::Spenders;
 use crate::access::Right;
 use crate::catalog::Catalog;
-use crate::context::{Context, Format, Page};
+use crate::context::{Context, CsvFile, Format, Page};
 use crate::csv;
 use crate::params::Link;
 use crate::ui::{self, charts, format};
@@ -65,19 +64,30 @@ fn state(person: &PersonView) -> Markup {
 
 pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let catalog = cx.catalog()?;
-    let used = KeyUse::load(cx, None).await;
-    let mut rows = load(cx, &catalog, used.as_ref()).await?;
-    let mut next = None;
-    if cx.format()? != Format::Csv {
-        rows.retain(|row| cx.query.get("cursor").is_none_or(|after| *row.person.id > *after));
-        next = (rows.len() > PAGE).then(|| cx.here().with("cursor", &rows[PAGE - 1].person.id));
-        rows.truncate(PAGE);
-        add_budgets(cx, &catalog, &mut rows).await;
+    if cx.format()? == Format::Csv {
+        let people = People::after(cx, &catalog, "").await;
+        let used = KeyUse::load(cx, None).await;
+        return cx.stream_csv(cx.page_name(), &CSV_HEAD, |cx, file| Box::pin(write_csv(cx, file, people, used))).await;
     }
+
+    let mut people = People::after(cx, &catalog, cx.query.get("cursor").unwrap_or_default()).await;
+    let mut rows = Vec::new();
+    while rows.len() <= PAGE {
+        let candidates = people.next(cx, PAGE + 1).await?;
+        if candidates.is_empty() {
+            break;
+        }
+        let keys = candidates.iter().flat_map(|candidate| &candidate.usage_ids).map(|id| &**id).collect();
+        let used = KeyUse::load(cx, Some(&keys)).await;
+        rows.extend(candidates.into_iter().filter_map(|candidate| candidate.into_row(cx, used.as_ref())));
+    }
+    let next = (rows.len() > PAGE).then(|| cx.here().with("cursor", &rows[PAGE - 1].person.id));
+    rows.truncate(PAGE);
+    add_budgets(cx, &catalog, &mut rows).await;
     if cx.format()? == Format::Json {
         return cx.respond(&json!({ "people": rows, "more": next.is_some() }), None, Page::default);
     }
-    cx.respond(&rows, Some(|rows| as_csv(rows)), || Page {
+    cx.respond_beside_csv(&rows, || Page {
         title: "People".into(),
         controls: html! { a.button href=(cx.link("/usage").with("by", "person")) { "Spend by person" } },
         body: html! {
@@ -90,51 +100,6 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
         command: "tidegate people list".into(),
         ..Page::default()
     })
-}
-
-/// All people of the scope who pass the search, by id.
-async fn load(cx: &Context<'_>, catalog: &Catalog, used: Option<&KeyUse>) -> Result<Vec<Row>> {
-    let search = cx.query.get("q").unwrap_or_default();
-    let mut people = BTreeMap::<String, PersonView>::new();
-    let mut has_more = cx.data.has_admin();
-    while has_more {
-        let after = people.keys().next_back().cloned().unwrap_or_default();
-        let list: PeopleList = cx.read_people(Link::default().with("search", search).with("after", after).with("limit", 10_000)).await?;
-        has_more = list.more;
-        people.extend(list.people.into_iter().map(|person| (person.id.clone(), person)));
-    }
-    let by_key = || used.into_iter().flat_map(|used| &used.0);
-    let spenders = Spenders::load(cx, by_key().map(|(key, _)| &**key));
-    let erased_keys = people
-        .values()
-        .filter(|person| person.spec.erased)
-        .flat_map(|person| usage_ids(person, catalog).into_iter().map(|key| (key, person.id.clone())));
-    let erased_keys: BTreeMap<String, String> = erased_keys.collect();
-    let mut by_person = BTreeMap::<String, Use>::new();
-    for (key, of_key) in by_key() {
-        let id = PersonId::parse(spenders.person_id(key)).or_else(|| catalog.holder_of(key).filter(|_| spenders.person_id(key) == &**key));
-        if let Some(id) = id.map(|id| id.to_string()).or_else(|| erased_keys.get(&**key).cloned()) {
-            let sum = by_person.entry(id).or_default();
-            *sum = sum.and(*of_key);
-        }
-    }
-    // Those who only use tokens have no record.
-    for id in by_person.keys().filter(|id| id.to_lowercase().contains(&search.to_lowercase())) {
-        people.entry(id.clone()).or_insert_with(|| PersonView { id: id.clone(), ..PersonView::default() });
-    }
-    let row = |mut person: PersonView| {
-        hide_keys(&mut person, cx);
-        let own = by_person.get(&person.id).copied();
-        let used = used.map(|_| own.unwrap_or_default());
-        (cx.scope.is_mesh() || own.is_some() || !person.spec.workspaces.is_empty()).then(|| Row {
-            person,
-            last_used: used.map(Use::last),
-            charged_30d_usd: used.map(|used| used.month.to_string()),
-            budget: None,
-            used,
-        })
-    };
-    Ok(people.into_values().filter_map(row).collect())
 }
 
 /// All keys and tokens of a person share their budgets, so one of them is asked for.
@@ -157,20 +122,26 @@ async fn add_budgets(cx: &Context<'_>, catalog: &Catalog, rows: &mut [Row]) {
     }
 }
 
-fn as_csv(rows: &[Row]) -> String {
-    let line = |Row { person, last_used, charged_30d_usd, .. }: &Row| {
-        let [name, charged] = [&person.spec.name, charged_30d_usd].map(|text| text.clone().unwrap_or_default());
-        [
-            person.id.clone(),
-            name,
-            person.spec.disabled.to_string(),
-            person.spec.workspaces.join(" "),
-            person.keys.join(" "),
-            csv::optional(*last_used),
-            charged,
-        ]
-    };
-    csv::table(["id", "name", "disabled", "workspaces", "keys", "last_used", "charged_30d_usd"], rows.iter().map(line))
+async fn write_csv(cx: &Context<'_>, file: &mut CsvFile, mut people: People, used: Option<KeyUse>) -> Result<()> {
+    loop {
+        let candidates = people.next(cx, PAGE).await?;
+        if candidates.is_empty() {
+            return Ok(());
+        }
+        for candidate in candidates {
+            let Some(Row { person, last_used, charged_30d_usd, .. }) = candidate.into_row(cx, used.as_ref()) else { continue };
+            let fields = [
+                person.id,
+                person.spec.name.unwrap_or_default(),
+                person.spec.disabled.to_string(),
+                person.spec.workspaces.join(" "),
+                person.keys.join(" "),
+                csv::optional(last_used),
+                charged_30d_usd.unwrap_or_default(),
+            ];
+            file.write(csv::line(fields)).await;
+        }
+    }
 }
 
 fn table(cx: &Context<'_>, all: &[Row], next: Option<Link>) -> Markup {
@@ -210,4 +181,5 @@ fn own_budget(budget: &Budget) -> Markup {
     }
 }
 
+const CSV_HEAD: [&str; 7] = ["id", "name", "disabled", "workspaces", "keys", "last_used", "charged_30d_usd"];
 const PAGE: usize = 100;

@@ -3,6 +3,8 @@
 mod prices;
 mod savings;
 
+use std::ops::Range;
+
 use axum::response::Response;
 use maud::{Markup, html};
 use serde::Serialize;
@@ -15,7 +17,7 @@ use super::{breakdown, shelf};
 use crate::catalog::Catalog;
 use crate::context::{Context, Page};
 use crate::csv;
-use crate::data::{Data, Group, Groups, Slice};
+use crate::data::{Group, Groups, Slice};
 use crate::market::{self, Market, MarketTotals, Measure, Ranked, UNKNOWN, author_of};
 use crate::params::{Choice, choice};
 use crate::ui::charts::{self, Axis, Series};
@@ -92,13 +94,10 @@ impl<'a> View<'a> {
     }
 }
 
-/// Reads what each of the page's groupings reads by default, so that it is cached.
-pub(crate) async fn warm_up(data: &Data, today: u32) -> Result<()> {
+/// What each of the page's groupings reads by default.
+pub(crate) fn read_ahead(today: u32) -> [(Slice, Vec<Range<u32>>); 2] {
     let ranges = [breakdown::weeks(today, WEEKS), breakdown::windows(today, 7)].concat();
-    for slice in [shelf::market_slice(), app_slice()] {
-        data.usage(&slice, &ranges).await?;
-    }
-    Ok(())
+    [shelf::market_slice(), app_slice()].map(|slice| (slice, ranges.clone()))
 }
 
 fn app_slice() -> Slice {

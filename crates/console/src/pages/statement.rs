@@ -2,25 +2,27 @@
 
 pub(crate) mod focus;
 mod month;
+mod sums;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use axum::response::Response;
+use foldhash::HashMap;
 use maud::{Markup, html};
 use serde::Serialize;
 use tidegate_admin::api::CreditBalance;
 use tidegate_admin::{AdminError, Result};
-use tidegate_ledger::{Facet, Money, Period, UsageTotals, tags};
+use tidegate_ledger::{Facet, Money, Period, tags};
 
 pub(super) use self::month::Month;
+use self::sums::{Figures, Sum, Sums};
 use super::credits;
-use super::spenders::{self, NOBODY, Spenders};
+use super::spenders::{self, NOBODY};
 use crate::access::Right;
-use crate::context::{Context, Format, Page};
-use crate::csv;
-use crate::data::{Group, Groups, Slice};
-use crate::market::{Growth, exact};
+use crate::context::{Context, CsvFile, Format, Page};
+use crate::csv::{self, NAMES_AT_ONCE};
+use crate::data::Slice;
+use crate::market::Growth;
 use crate::params::{Choice, choice};
 use crate::ui::{self, Paging, format};
 
@@ -48,20 +50,8 @@ struct Line {
     key_name: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     person_name: Option<String>,
-    requests: u64,
-    prompt_tokens: u64,
-    completion_tokens: u64,
-    #[serde(rename = "cost_usd", serialize_with = "exact")]
-    cost: Money,
-    #[serde(rename = "fee_usd", serialize_with = "exact")]
-    fee: Money,
-    #[serde(rename = "charged_usd", serialize_with = "exact")]
-    charged: Money,
-    #[serde(rename = "charged_month_before_usd", serialize_with = "exact")]
-    before: Money,
-    /// The part of the charge whose usage no provider has reported.
-    #[serde(rename = "estimated_usd", serialize_with = "exact")]
-    estimated: Money,
+    #[serde(flatten)]
+    figures: Figures,
 }
 
 /// What lines are told apart by.
@@ -90,45 +80,46 @@ pub(crate) const FACETS: [Choice<Facet>; 9] = [
 pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let month = Month::of(cx)?;
     let by = dimensions(cx)?;
-    let mut facets: Vec<Facet> = by.iter().map(|dimension| dimension.facet).collect();
-    facets.sort_by_key(|facet| facet.as_str());
-    facets.dedup();
-    let used = usage(cx, month, &facets).await?;
-    let before = usage(cx, month.before(), &facets).await?;
-    let of_keys = facets.iter().position(|facet| *facet == Facet::Key);
-    let people = of_keys.map(|at| Spenders::of_groups(cx, used.iter().chain(&before), at)).unwrap_or_default();
-    let (total, mut rows) = lines(&by, &facets, &people, [&used, &before]);
-    let mut subtotals = if by.len() > 1 { lines(&by[..1], &facets, &people, [&used, &before]).1 } else { Vec::new() };
-    let paging = Paging::new(cx.query.number("page")?, 100, rows.len());
-    let mut tag_names = BTreeSet::new();
-    if cx.format()? == Format::Html {
-        let ranks: BTreeMap<&str, usize> = subtotals.iter().map(|line| &*line.names[0]).zip(0..).collect();
-        rows.sort_by_cached_key(|row| ranks.get(&*row.names[0]).copied());
-        rows = rows.drain(paging.skipped()..).take(100).collect();
-        subtotals.retain(|line| rows.iter().any(|row| row.names[0] == line.names[0]));
-        let tagged = month.usage(cx, &Slice::days(&[Facet::Tags])).await?;
-        tag_names.extend(
-            tagged
-                .iter()
-                .flat_map(|groups| groups.iter())
-                .flat_map(|group| tags::pairs(&group.names[0]))
-                .map(|(name, _)| format!("tag:{name}")),
-        );
-    }
-    add_names(cx, &by, &people, rows.iter_mut().chain(&mut subtotals).collect()).await;
+    let is_deleted = note_deleted(cx, month, &by).await?;
     let is_over = month.days().end <= cx.today();
+    let complete = !note_restores(cx, month) && !is_deleted && is_over && cx.regions.iter().all(|region| !region.behind);
+    let mut sums = Sums::load(cx, month, &by).await?;
+    if cx.format()? == Format::Csv {
+        let head = csv_head(&by);
+        let head: Vec<&str> = head.iter().map(String::as_str).collect();
+        return cx.stream_csv(cx.page_name(), &head, move |cx, file| Box::pin(write_csv(cx, file, month, by, sums))).await;
+    }
+
+    let mut subtotals = if by.len() > 1 { sums.subtotals() } else { Vec::new() };
+    let paging = Paging::new(cx.query.number("page")?, 100, sums.lines.len());
+    let mut tag_names = BTreeSet::new();
+    let shown = if cx.format()? == Format::Html {
+        let ranks: HashMap<_, u32> = subtotals.iter().map(|(names, _)| names[0]).zip(0..).collect();
+        sums.lines.sort_by_cached_key(|(names, _)| ranks.get(&names[0]).copied());
+        let shown = paging.of(&sums.lines);
+        subtotals.retain(|(subtotal, _)| shown.iter().any(|(names, _)| names[0] == subtotal[0]));
+        for group in month.usage(cx, &Slice::days(&[Facet::Tags])).await?.iter() {
+            tag_names.extend(tags::pairs(&group.names[0]).map(|(name, _)| format!("tag:{name}")));
+        }
+        shown
+    } else {
+        &sums.lines
+    };
+    let key_names = cx.key_names(keys_of(&sums, &by, shown)).await;
+    let rows = shown.iter().map(|sum| line(cx, &sums, &by, sum, &key_names)).collect();
+    let subtotals = subtotals.iter().map(|sum| line(cx, &sums, &by[..1], sum, &key_names)).collect();
     let data = Statement {
         month: month.to_string(),
-        complete: !note_restores(cx, month) && is_over && cx.regions.iter().all(|region| !region.behind),
+        complete,
         by: by.iter().map(|dimension| dimension.name.clone()).collect(),
-        total,
+        total: Line { figures: sums.total, ..Line::default() },
         subtotals,
         rows,
         credits: cx
             .optional("The balance of credits", credits::balances(cx, month, cx.scope.organisation.as_deref()).await)
             .unwrap_or_default(),
     };
-    cx.respond(&data, Some(as_csv), || Page {
+    cx.respond_beside_csv(&data, || Page {
         title: "Statement".into(),
         note: if is_over { month.label() } else { format!("{}, so far", month.label()) },
         controls: html! {
@@ -143,10 +134,11 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
                 (ui::card("Prepaid credits", note, credits::table(cx, month, &data.credits[..data.credits.len().min(CREDITS_SHOWN)])))
             }
             section.card {
-                @if data.rows.is_empty() { (ui::empty("No usage in this month or the one before", "Choose another month.")) }
+                @if data.rows.is_empty() && is_deleted { (ui::empty("The totals of this month are no longer kept", "Choose a later month.")) }
+                @else if data.rows.is_empty() { (ui::empty("No usage in this month or the one before", "Choose another month.")) }
                 @else { (table(cx, &data, &by, month)) (paging.links(&cx.here())) }
-                @if data.total.estimated > Money::ZERO {
-                    p.note { (ui::money(data.total.estimated)) " of the total is estimated, because providers reported no usage for interrupted or broken responses." }
+                @if data.total.figures.estimated > Money::ZERO {
+                    p.note { (ui::money(data.total.figures.estimated)) " of the total is estimated, because providers reported no usage for interrupted or broken responses." }
                 }
             }
         },
@@ -167,38 +159,34 @@ fn note_restores(cx: &Context<'_>, month: Month) -> bool {
     !gaps.is_empty()
 }
 
-/// Gives the lines the names of their keys and people.
-async fn add_names(cx: &Context<'_>, by: &[Dimension], people: &Spenders, lines: Vec<&mut Line>) {
-    let id = |line: &Line, name: &str| line.names.get(by.iter().position(|dimension| dimension.name == name)?).cloned();
-    let keys: BTreeSet<String> = lines.iter().filter_map(|line| id(line, "key")).collect();
-    let key_names = if keys.is_empty() { BTreeMap::new() } else { cx.key_names(keys).await };
-    for line in lines {
-        let key = id(line, "key");
-        let of_key = || people.of(key.as_deref()?).map(|person| person.name.clone());
-        line.person_name = id(line, "person").map(|person| people.name(&person).to_owned()).or_else(of_key);
-        line.key_name = key.map(|key| key_names.get(&key).cloned().unwrap_or(key));
-    }
+/// Says what is no longer kept of the month and the one before. False if the month itself is whole.
+async fn note_deleted(cx: &Context<'_>, month: Month, by: &[Dimension]) -> Result<bool> {
+    let slice = Slice::days(&sums::facets_of(by));
+    let both = month.before().days().start..month.days_so_far(cx).end;
+    Ok(cx.note_deleted("Totals", &slice, &both).await?.is_some_and(|first| first > month.days().start))
 }
 
-/// Totals of end users lack the requests that name nobody. Those are added with an empty name, so that every statement has the same total.
-async fn usage(cx: &Context<'_>, month: Month, facets: &[Facet]) -> Result<Vec<Groups>> {
-    let read = async |facets: &[Facet]| month.usage(cx, &Slice::days(facets)).await;
-    let Some(at) = facets.iter().position(|facet| *facet == Facet::User) else { return read(facets).await };
-    // Read first, so that what arrives meanwhile is in the rest.
-    let mut of_users = read(facets).await?;
-    let mut rest = BTreeMap::<[Arc<str>; 3], UsageTotals>::new();
-    for group in read(&[&facets[..at], &facets[at + 1..]].concat()).await?.iter().flat_map(|groups| groups.iter()) {
-        let mut names = group.names.clone();
-        names[at..].rotate_right(1);
-        *rest.entry(names).or_default() += group.totals;
+/// The ids of the keys that these lines name.
+fn keys_of(sums: &Sums, by: &[Dimension], lines: &[Sum]) -> BTreeSet<String> {
+    let Some(at) = by.iter().position(|dimension| dimension.name == "key") else { return BTreeSet::new() };
+    lines.iter().map(|(names, _)| sums.names.text(names[at]).to_owned()).collect()
+}
+
+/// A sum with the names of its key and person.
+fn line(cx: &Context<'_>, sums: &Sums, by: &[Dimension], (names, figures): &Sum, key_names: &BTreeMap<String, String>) -> Line {
+    let names = sums.names.texts(*names);
+    let id = |name: &str| by.iter().position(|dimension| dimension.name == name).map(|at| names[at]);
+    let person_name = match (id("person"), id("key")) {
+        (Some(person), _) => Some(sums.people.get(person).cloned().unwrap_or_default()),
+        (None, Some(key)) => cx.data.spender(key).map(|person| person.name),
+        (None, None) => None,
+    };
+    Line {
+        names: names[..by.len()].iter().map(|name| (*name).to_owned()).collect(),
+        key_name: id("key").map(|key| key_names.get(key).map_or(key, String::as_str).to_owned()),
+        person_name,
+        figures: *figures,
     }
-    for group in of_users.iter().flat_map(|groups| groups.iter()) {
-        let mut names = group.names.clone();
-        names[at] = Arc::default();
-        rest.entry(names).and_modify(|totals| *totals = totals.beyond(&group.totals));
-    }
-    of_users.push(rest.into_iter().map(|(names, totals)| Group { names, totals }).collect());
-    Ok(of_users)
 }
 
 fn dimensions(cx: &Context<'_>) -> Result<Vec<Dimension>> {
@@ -232,42 +220,7 @@ fn dimensions(cx: &Context<'_>) -> Result<Vec<Dimension>> {
     Ok(all)
 }
 
-/// The total and the lines. The names of the groups are those of `facets`.
-fn lines(by: &[Dimension], facets: &[Facet], people: &Spenders, [used, before]: [&[Groups]; 2]) -> (Line, Vec<Line>) {
-    let mut total = Line::default();
-    let mut lines = BTreeMap::<Vec<&str>, Line>::new();
-    for (groups, is_before) in used.iter().map(|groups| (groups, false)).chain(before.iter().map(|groups| (groups, true))) {
-        for group in groups.iter().filter(|group| group.totals.requests > 0) {
-            let name = |dimension: &Dimension| {
-                let value = facets.iter().position(|facet| *facet == dimension.facet).map_or("", |at| &*group.names[at]);
-                match dimension.name.as_str() {
-                    "person" => people.person_id(value),
-                    "key" => people.shown_key(value),
-                    name => name.strip_prefix("tag:").map_or(value, |tag| tags::value_of(value, tag)),
-                }
-            };
-            for line in [&mut total, lines.entry(by.iter().map(name).collect()).or_default()] {
-                if is_before { line.before += group.totals.charged } else { line.add(&group.totals) }
-            }
-        }
-    }
-    let mut lines: Vec<Line> =
-        lines.into_iter().map(|(names, line)| Line { names: names.into_iter().map(str::to_owned).collect(), ..line }).collect();
-    lines.sort_by_key(|line| std::cmp::Reverse((line.charged, line.before)));
-    (total, lines)
-}
-
 impl Line {
-    fn add(&mut self, totals: &UsageTotals) {
-        self.requests += totals.requests;
-        self.prompt_tokens += totals.prompt_tokens;
-        self.completion_tokens += totals.completion_tokens;
-        self.cost += totals.cost;
-        self.fee += totals.fee;
-        self.charged += totals.charged;
-        self.estimated += totals.estimated;
-    }
-
     /// The name number `at`, which is that of `dimension`.
     fn name_cell(&self, cx: &Context<'_>, at: usize, dimension: &Dimension, has_people: bool) -> Markup {
         let id = &self.names[at];
@@ -287,17 +240,18 @@ impl Line {
 
     /// A part of a month is not compared with a whole one.
     fn cells(&self, is_over: bool) -> Markup {
-        let change = match (format::usd(self.before), format::usd(self.charged)) {
+        let figures = &self.figures;
+        let change = match (format::usd(figures.before), format::usd(figures.charged)) {
             (0.0, 0.0) => None,
             (0.0, _) => Some(Growth::New),
             (before, now) => Some(Growth::Change(now / before - 1.0)),
         };
         html! {
-            td.num { (format::grouped(self.requests)) }
-            @for tokens in [self.prompt_tokens, self.completion_tokens] { td.num { (format::compact(tokens as f64)) } }
-            @for amount in [self.fee, self.before] { td.num { (ui::money(amount)) } }
+            td.num { (format::grouped(figures.requests)) }
+            @for tokens in [figures.prompt_tokens, figures.completion_tokens] { td.num { (format::compact(tokens as f64)) } }
+            @for amount in [figures.fee, figures.before] { td.num { (ui::money(amount)) } }
             @if is_over { td.num.muted { (format::or_dash(change, format::growth)) } }
-            td.num { strong { (ui::money(self.charged)) } }
+            td.num { strong { (ui::money(figures.charged)) } }
         }
     }
 }
@@ -343,9 +297,10 @@ fn table(cx: &Context<'_>, data: &Statement, by: &[Dimension], month: Month) -> 
     ui::table("Charges", rows)
 }
 
-fn as_csv(data: &Statement) -> String {
-    let [has_keys, has_people] = ["key", "person"].map(|wanted| data.by.iter().any(|name| name == wanted));
-    let names = data.by.iter().map(String::as_str).chain(has_keys.then_some("key_name")).chain(has_people.then_some("person_name"));
+fn csv_head(by: &[Dimension]) -> Vec<String> {
+    let [has_keys, has_people] = ["key", "person"].map(|wanted| by.iter().any(|dimension| dimension.name == wanted));
+    let names =
+        by.iter().map(|dimension| &*dimension.name).chain(has_keys.then_some("key_name")).chain(has_people.then_some("person_name"));
     let figures = [
         "requests",
         "prompt_tokens",
@@ -356,11 +311,22 @@ fn as_csv(data: &Statement) -> String {
         "charged_month_before_usd",
         "estimated_usd",
     ];
-    let line = |row: &Line| {
-        let counts = [row.requests, row.prompt_tokens, row.completion_tokens].map(|count| count.to_string());
-        let amounts = [row.cost, row.fee, row.charged, row.before, row.estimated].map(|amount| amount.to_string());
-        let person = row.person_name.as_ref().filter(|_| has_people);
-        csv::line([&data.month].into_iter().chain(&row.names).chain(&row.key_name).chain(person).chain(&counts).chain(&amounts))
-    };
-    std::iter::once(csv::line(["month"].into_iter().chain(names).chain(figures))).chain(data.rows.iter().map(line)).collect()
+    ["month"].into_iter().chain(names).chain(figures).map(str::to_owned).collect()
+}
+
+async fn write_csv(cx: &Context<'_>, file: &mut CsvFile, month: Month, by: Vec<Dimension>, sums: Sums) -> Result<()> {
+    let month = month.to_string();
+    let has_people = by.iter().any(|dimension| dimension.name == "person");
+    for lines in sums.lines.chunks(NAMES_AT_ONCE) {
+        let key_names = cx.data.key_names(keys_of(&sums, &by, lines)).await?;
+        for sum in lines {
+            let Line { names, key_name, person_name, figures } = line(cx, &sums, &by, sum, &key_names);
+            let counts = [figures.requests, figures.prompt_tokens, figures.completion_tokens].map(|count| count.to_string());
+            let amounts = [figures.cost, figures.fee, figures.charged, figures.before, figures.estimated].map(|amount| amount.to_string());
+            let person_name = if has_people { person_name } else { None };
+            let text = csv::line([&month].into_iter().chain(&names).chain(&key_name).chain(&person_name).chain(&counts).chain(&amounts));
+            file.write(text).await;
+        }
+    }
+    Ok(())
 }

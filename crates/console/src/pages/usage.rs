@@ -1,21 +1,23 @@
 //! The Usage page: usage and charges, by day and by any dimension.
 
-use std::collections::BTreeMap;
+mod sums;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use axum::response::Response;
-use foldhash::HashMap;
 use maud::{Markup, html};
 use serde::{Serialize, Serializer};
 use tidegate_admin::{AdminError, Result};
-use tidegate_ledger::{Facet, Period, RESPONSE_CACHE, UnixMillis, UsageTotals};
+use tidegate_ledger::{Facet, Period, UnixMillis};
 
+use self::sums::{Figures, Sum, Sums};
 use super::breakdown;
-use super::spenders::{self, NOBODY, Spenders};
+use super::spenders::{self, NOBODY};
 use super::statement::Month;
-use crate::context::{Context, Format, Page, forbidden};
-use crate::csv;
-use crate::data::{Data, Groups, Slice};
+use crate::context::{Context, CsvFile, Format, Page, forbidden};
+use crate::csv::{self, NAMES_AT_ONCE};
+use crate::data::Slice;
 use crate::params::{Choice, Link, choice};
 use crate::ui::charts::{self, Axis, Series};
 use crate::ui::{self, Paging, format};
@@ -27,11 +29,11 @@ struct Usage {
     from: String,
     to: String,
     #[serde(serialize_with = "exact")]
-    total: UsageTotals,
+    total: Figures,
     /// The part of `total` that the response cache has served. The rest of the savings are those of prompt caching. `None` by end user: those totals
     /// cover only some requests, and do not say who served them.
     #[serde(serialize_with = "exact_or_null")]
-    response_cache: Option<UsageTotals>,
+    response_cache: Option<Figures>,
     /// By what was charged, highest first. On a page: 50 of them. As JSON or CSV: all.
     rows: Vec<Row>,
     periods_ms: Vec<u64>,
@@ -47,7 +49,7 @@ struct Row {
     #[serde(skip_serializing_if = "Option::is_none")]
     person_name: Option<String>,
     #[serde(flatten, serialize_with = "exact")]
-    totals: UsageTotals,
+    totals: Figures,
 }
 
 /// `None` is by day. People are found by their keys.
@@ -67,63 +69,60 @@ pub(crate) const BY: [Choice<Option<Facet>>; 10] = [
 const RANGES: [Choice<u32>; 5] =
     [choice("1", "Today", 1), choice("7", "7 d", 7), choice("30", "30 d", 30), choice("90", "90 d", 90), choice("365", "1 y", 365)];
 
-/// Reads the whole weeks of the page's longest range, in its default grouping, so that they are cached.
-pub(crate) async fn warm_up(data: &Data, today: u32) -> Result<()> {
-    for facet in [Facet::Provider, Facet::Model] {
-        data.usage(&Slice::days(&[facet]), &breakdown::weeks(today, 52)).await?;
-    }
-    Ok(())
+/// The whole weeks of the page's longest range, in its default grouping.
+pub(crate) fn read_ahead(today: u32) -> [(Slice, Vec<Range<u32>>); 2] {
+    [Facet::Provider, Facet::Model].map(|facet| (Slice::days(&[facet]), breakdown::weeks(today, 52)))
 }
 
 pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let by = cx.query.choice("by", &BY)?.unwrap_or(BY[0]);
     let days = days(cx)?;
     let slice = slice(cx)?;
-    let periods = periods(&days, by.value.is_none());
-    spenders::check_key_name(cx, &slice, &periods).await?;
-    let (mut used, cached) = load(cx, &slice, by.value, &periods).await?;
-    let mut people = Spenders::default();
-    if by.value == Some(Facet::Key) {
-        people = Spenders::of_groups(cx, &used, 0);
-        used = spenders::renamed(&used, |key| if by.name == "person" { people.person_id(key) } else { people.shown_key(key) }.into());
+    spenders::check_key_name(cx, &slice, &days).await?;
+    let first_kept = cx.note_deleted("Daily totals", &slice.grouped_by(by.value.as_slice()).day_by_day(), &days).await?;
+    // Older months have sums but no days, so the table would not add up to the chart.
+    let kept = first_kept.unwrap_or_default().clamp(days.start, days.end)..days.end;
+    let periods = periods(&kept, by.value.is_none());
+    let mut sums = Sums::load(cx, &slice, by, &periods).await?;
+    if cx.format()? == Format::Csv {
+        let name = ["key", "person"].contains(&by.name).then(|| format!("{}_name", by.name));
+        let head: Vec<&str> = [by.name].into_iter().chain(name.as_deref()).chain(COUNTS).chain(AMOUNTS).collect();
+        return cx.stream_csv(cx.page_name(), &head, move |cx, file| Box::pin(write_csv(cx, file, by.name, sums))).await;
     }
-    let mut rows = if by.value.is_some() { by_name(&used) } else { by_day(&periods, &used) };
-    let mut charged_usd = match by.value {
-        Some(_) => {
-            breakdown::series(&used, rows.iter().map(|row| &*row.name), |group| Some(&group.names[0]), |totals| format::usd(totals.charged))
+
+    let mut charged_usd = sums.chart(cx, &slice, by, &periods).await?;
+    let paging = Paging::new(cx.query.number("page")?, 50, sums.rows.len());
+    let shown = if cx.format()? == Format::Html { paging.of(&sums.rows) } else { &sums.rows };
+    let charted = &sums.rows[..sums.rows.len().min(charged_usd.len())];
+    let key_names = cx.key_names(keys_of(&sums, by.name, shown.iter().chain(charted))).await;
+    let rows = shown.iter().map(|sum| row(cx, &sums, by.name, sum, &key_names)).collect();
+    if by.value.is_some() {
+        for (series, sum) in charged_usd.iter_mut().zip(charted).filter(|(series, _)| series.name != charts::OTHERS) {
+            series.name = row(cx, &sums, by.name, sum, &key_names).label(by.name).to_owned();
         }
-        None => breakdown::series(&used, ["Charged"], |_| Some("Charged"), |totals| format::usd(totals.charged)),
-    };
-    let paging = Paging::new(cx.query.number("page")?, 50, rows.len());
-    if cx.format()? == Format::Html {
-        rows = rows.drain(paging.skipped()..).take(50).collect();
     }
-    if by.name == "person" {
-        rows.iter_mut().for_each(|row| row.person_name = Some(people.name(&row.name).to_owned()));
-        for series in charged_usd.iter_mut().filter(|series| series.name != charts::OTHERS) {
-            series.name = if series.name.is_empty() { NOBODY } else { people.name(&series.name) }.to_owned();
-        }
-    } else if by.name == "key" {
-        rows.iter_mut().for_each(|row| row.person_name = people.of(&row.name).map(|person| person.name.clone()));
-        let names =
-            cx.key_names(rows.iter().map(|row| row.name.clone()).chain(charged_usd.iter().map(|one| one.name.clone())).collect()).await;
-        rows.iter_mut().for_each(|row| row.key_name = Some(names.get(&row.name).unwrap_or(&row.name).clone()));
-        charged_usd.iter_mut().for_each(|series| series.name = names.get(&series.name).unwrap_or(&series.name).clone());
-    }
-    charged_usd.iter_mut().filter(|series| series.name.is_empty()).for_each(|series| series.name = NONE.to_owned());
     let [from, to] = [days.start, days.end - 1].map(|day| format::date(Period::Day(day).begins_ms()));
-    let total = breakdown::sum(used.iter().flat_map(|groups| groups.iter()));
-    let data =
-        Usage { by: by.name, from, to, total, response_cache: cached, rows, periods_ms: breakdown::starts_ms(&periods), charged_usd };
+    let data = Usage {
+        by: by.name,
+        from,
+        to,
+        total: sums.total,
+        response_cache: sums.response_cache,
+        rows,
+        periods_ms: breakdown::starts_ms(&periods),
+        charged_usd,
+    };
     let groupings: Vec<_> = BY.into_iter().filter(|by| by.name != "region" || !cx.is_one_server()).collect();
     let preset = RANGES.iter().find(|range| days == (cx.today() + 1 - range.value..cx.today() + 1)).map_or("", |range| range.name);
-    cx.respond(&data, Some(as_csv), || Page {
+    cx.respond_beside_csv(&data, || Page {
         title: "Usage".into(),
         controls: html! { (ui::tabs("Time range", &cx.here().without("from").without("to"), "days", &RANGES, preset)) (months(cx, &days)) },
         body: html! {
             div.top { (ui::tabs("Group by", &cx.here(), "by", &groupings, by.name)) (dates(cx, &data)) }
-            (tiles(&data, &used))
-            @if data.rows.is_empty() {
+            (tiles(&data, &sums.by_period))
+            @if data.rows.is_empty() && first_kept.is_some() {
+                section.card { (ui::empty("The days of this time range are no longer kept", "The Statement has whole months.")) }
+            } @else if data.rows.is_empty() {
                 @let advice = if by.name == "user" { "Totals per end user need `ledger.end_users`, and requests with a `user`." } else { "Choose a longer time range, or send a request." };
                 section.card { (ui::empty("No usage in this time range", advice)) }
             } @else {
@@ -137,19 +136,33 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     })
 }
 
-/// The usage of each period with `by` as its first name, and the total of the response cache, which counts as a provider.
-async fn load(cx: &Context<'_>, slice: &Slice, by: Option<Facet>, periods: &[Range<u32>]) -> Result<(Vec<Groups>, Option<UsageTotals>)> {
-    let read = async |facet| cx.data.usage(&slice.grouped_by(&[facet]), periods).await;
-    if by == Some(Facet::User) {
-        return Ok((read(Facet::User).await?, None));
+/// The ids of the keys that these rows name.
+fn keys_of<'s>(sums: &Sums, by: &str, rows: impl Iterator<Item = &'s Sum>) -> BTreeSet<String> {
+    if by != "key" {
+        return BTreeSet::new();
     }
-    let by_provider = read(Facet::Provider).await?;
-    let cached = breakdown::sum(by_provider.iter().flat_map(|groups| groups.iter()).filter(|group| *group.names[0] == *RESPONSE_CACHE));
-    let used = match by {
-        None | Some(Facet::Provider) => by_provider,
-        Some(facet) => read(facet).await?,
+    rows.map(|([id, _], _)| sums.names.text(*id).to_owned()).collect()
+}
+
+/// A sum with the names of its key and person.
+fn row(cx: &Context<'_>, sums: &Sums, by: &str, (names, totals): &Sum, key_names: &BTreeMap<String, String>) -> Row {
+    let [name, person_name] = sums.names.texts(*names);
+    let (key_name, person_name) = match by {
+        "key" => (Some(key_names.get(name).map_or(name, String::as_str).to_owned()), cx.data.spender(name).map(|person| person.name)),
+        "person" => (None, Some(person_name.to_owned())),
+        _ => (None, None),
     };
-    Ok((used, Some(cached)))
+    Row { name: name.to_owned(), key_name, person_name, totals: *totals }
+}
+
+impl Row {
+    fn label(&self, by: &str) -> &str {
+        match self.key_name.as_ref().or(self.person_name.as_ref()).unwrap_or(&self.name).as_str() {
+            "" if by == "person" => NOBODY,
+            "" => NONE,
+            name => name,
+        }
+    }
 }
 
 fn months(cx: &Context<'_>, shown: &Range<u32>) -> Markup {
@@ -193,28 +206,6 @@ fn periods(days: &Range<u32>, daily: bool) -> Vec<Range<u32>> {
     starts.windows(2).map(|pair| pair[0]..pair[1]).collect()
 }
 
-fn by_name(used: &[Groups]) -> Vec<Row> {
-    let mut subtotals: HashMap<&str, UsageTotals> = HashMap::default();
-    used.iter().flat_map(|groups| groups.iter()).for_each(|group| *subtotals.entry(&group.names[0]).or_default() += group.totals);
-    let mut rows: Vec<Row> =
-        subtotals.into_iter().map(|(name, totals)| Row { name: name.to_owned(), key_name: None, person_name: None, totals }).collect();
-    // Requests that the gateway could not serve are no usage.
-    rows.retain(|row| row.totals.requests > 0);
-    rows.sort_by(|a, b| b.totals.charged.cmp(&a.totals.charged).then_with(|| a.name.cmp(&b.name)));
-    rows
-}
-
-fn by_day(periods: &[Range<u32>], used: &[Groups]) -> Vec<Row> {
-    let days = breakdown::starts_ms(periods).into_iter().zip(used).rev().filter(|(_, groups)| !groups.is_empty());
-    days.map(|(start_ms, groups)| Row {
-        name: format::date(start_ms),
-        key_name: None,
-        person_name: None,
-        totals: breakdown::sum(groups.iter()),
-    })
-    .collect()
-}
-
 fn dates(cx: &Context<'_>, data: &Usage) -> Markup {
     let fields = html! {
         @for (name, label, value) in [("from", "From", &data.from), ("to", "To", &data.to)] { input type="date" name=(name) value=(value) aria-label=(label); }
@@ -225,10 +216,9 @@ fn dates(cx: &Context<'_>, data: &Usage) -> Markup {
     ui::filters(&cx.here(), &["from", "to", "key", "region"], fields)
 }
 
-fn tiles(Usage { total, response_cache, .. }: &Usage, used: &[Groups]) -> Markup {
-    let subtotals: Vec<UsageTotals> = used.iter().map(|groups| breakdown::sum(groups.iter())).collect();
-    let trend = |value: fn(&UsageTotals) -> f64| subtotals.iter().map(|totals| Some(value(totals))).collect::<Vec<_>>();
-    let tokens = |totals: &UsageTotals| totals.prompt_tokens as f64 + totals.completion_tokens as f64;
+fn tiles(Usage { total, response_cache, .. }: &Usage, subtotals: &[Figures]) -> Markup {
+    let trend = |value: fn(&Figures) -> f64| subtotals.iter().map(|totals| Some(value(totals))).collect::<Vec<_>>();
+    let tokens = |totals: &Figures| totals.prompt_tokens as f64 + totals.completion_tokens as f64;
     let cached = format::or_dash(crate::market::ratio(total.cached_tokens as f64, total.prompt_tokens as f64), format::percent);
     let (saved_by, saved) = match response_cache {
         Some(response_cache) => ("Saved by prompt caching", total.cache_savings - response_cache.cache_savings),
@@ -261,7 +251,7 @@ fn within(cx: &Context<'_>, facet: Facet, name: &str) -> Option<Link> {
 }
 
 fn table(cx: &Context<'_>, data: &Usage, by: Choice<Option<Facet>>) -> Markup {
-    let cells = |totals: &UsageTotals| {
+    let cells = |totals: &Figures| {
         html! {
             td.num { (format::grouped(totals.requests)) }
             @for tokens in [totals.prompt_tokens, totals.cached_tokens, totals.completion_tokens] { td.num { (format::compact(tokens as f64)) } }
@@ -274,8 +264,7 @@ fn table(cx: &Context<'_>, data: &Usage, by: Choice<Option<Facet>>) -> Markup {
         tbody {
             @for row in &data.rows {
                 @let is_person = by.name == "person";
-                @let name = row.key_name.as_ref().or(row.person_name.as_ref()).unwrap_or(&row.name);
-                @let name = if !name.is_empty() { name } else if is_person { NOBODY } else { NONE };
+                @let name = row.label(by.name);
                 @let link = if is_person { spenders::link(cx, &row.name) } else { by.value.and_then(|facet| within(cx, facet, &row.name)) };
                 tr {
                     td.clip title=(name) {
@@ -307,34 +296,37 @@ fn command(cx: &Context<'_>, data: &Usage) -> String {
 const COUNTS: [&str; 5] = ["requests", "failed", "prompt_tokens", "cached_tokens", "completion_tokens"];
 const AMOUNTS: [&str; 4] = ["cache_savings_usd", "cost_usd", "fee_usd", "charged_usd"];
 
-fn columns(totals: &UsageTotals) -> ([u64; 5], [String; 4]) {
+fn columns(totals: &Figures) -> ([u64; 5], [String; 4]) {
     let counts = [totals.requests, totals.failed, totals.prompt_tokens, totals.cached_tokens, totals.completion_tokens];
     (counts, [totals.cache_savings, totals.cost, totals.fee, totals.charged].map(|amount| amount.to_string()))
 }
 
-fn exact<S: Serializer>(totals: &UsageTotals, serializer: S) -> std::result::Result<S::Ok, S::Error> {
+fn exact<S: Serializer>(totals: &Figures, serializer: S) -> std::result::Result<S::Ok, S::Error> {
     let (counts, amounts) = columns(totals);
     let fields = COUNTS.into_iter().zip(counts.map(serde_json::Value::from)).chain(AMOUNTS.into_iter().zip(amounts.map(Into::into)));
     fields.collect::<BTreeMap<_, _>>().serialize(serializer)
 }
 
 #[expect(clippy::ref_option, reason = "serde passes the field by reference")]
-fn exact_or_null<S: Serializer>(totals: &Option<UsageTotals>, serializer: S) -> std::result::Result<S::Ok, S::Error> {
+fn exact_or_null<S: Serializer>(totals: &Option<Figures>, serializer: S) -> std::result::Result<S::Ok, S::Error> {
     match totals {
         Some(totals) => exact(totals, serializer),
         None => serializer.serialize_none(),
     }
 }
 
-fn as_csv(data: &Usage) -> String {
-    let name = ["key", "person"].contains(&data.by).then(|| format!("{}_name", data.by));
-    let head = csv::line([data.by].into_iter().chain(name.as_deref()).chain(COUNTS).chain(AMOUNTS));
-    let line = |row: &Row| {
-        let (counts, amounts) = columns(&row.totals);
-        let name = row.key_name.as_ref().or(row.person_name.as_ref()).cloned();
-        csv::line([row.name.clone()].into_iter().chain(name).chain(counts.map(|count| count.to_string())).chain(amounts))
-    };
-    std::iter::once(head).chain(data.rows.iter().map(line)).collect()
+async fn write_csv(cx: &Context<'_>, file: &mut CsvFile, by: &str, sums: Sums) -> Result<()> {
+    for rows in sums.rows.chunks(NAMES_AT_ONCE) {
+        let key_names = cx.data.key_names(keys_of(&sums, by, rows.iter())).await?;
+        for sum in rows {
+            let Row { name, key_name, person_name, totals } = row(cx, &sums, by, sum, &key_names);
+            let (counts, amounts) = columns(&totals);
+            let text =
+                csv::line([name].into_iter().chain(key_name.or(person_name)).chain(counts.map(|count| count.to_string())).chain(amounts));
+            file.write(text).await;
+        }
+    }
+    Ok(())
 }
 
 const NONE: &str = "(none)";

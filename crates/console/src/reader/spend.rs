@@ -2,69 +2,102 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{ControlFlow, Range};
-use std::sync::Arc;
 
 use tidegate_admin::Result;
-use tidegate_admin::read::{BudgetList, Owner, Spender, UsagePeriod, UsageQuery, UsageScope};
+use tidegate_admin::read::{BudgetList, Consumer, CounterQuery, Owner, Spender};
 use tidegate_identity::PersonId;
-use tidegate_ledger::{Facet, Filter, Row};
+use tidegate_ledger::{Facet, Row};
 
 use super::Reader;
 use crate::access::{Right, Scope};
-use crate::data::{Group, Groups, Slice};
+use crate::catalog::Budgets;
+use crate::data::{Groups, Slice};
 use crate::source::{KeyAccess, KeyInfo};
 
 /// Stands for the key, the id and the name of every person whom the viewer may not know.
 pub(crate) const HIDDEN: &str = "(other people)";
 
 impl Reader<'_> {
-    /// The totals of each range of hours or days. Several groups may have the name [`HIDDEN`].
+    /// The totals of each range of hours or days. Those by key or end user are only scanned.
     pub(crate) async fn usage(&self, slice: &Slice, ranges: &[Range<u32>]) -> Result<Vec<Groups>> {
+        assert!(!slice.by().iter().any(|facet| matches!(facet, Facet::Key | Facet::User)), "cached groups cannot hide people");
         let Some(slice) = slice.within(&self.scope) else { return Ok(vec![Groups::default(); ranges.len()]) };
-        let used = self.data.usage(&slice, ranges).await?;
-        if self.knows_names() || !slice.by().iter().any(|facet| matches!(facet, Facet::Key | Facet::User)) {
-            return Ok(used);
-        }
-        let groups = || used.iter().flat_map(|groups| groups.iter());
-        let at_key = slice.by().iter().position(|facet| *facet == Facet::Key);
-        let hidden_keys = self.hidden_keys(at_key.into_iter().flat_map(|at| groups().map(move |group| &*group.names[at])));
-        let shown = |group: &Group| {
-            let mut names = group.names.clone();
-            for (facet, name) in slice.by().iter().zip(&mut names) {
-                self.hide(*facet, name, &hidden_keys);
+        self.data.usage(&slice, ranges).await
+    }
+
+    /// Visits the rows of a range. A group may have several, and several keys or end users may have the name [`HIDDEN`].
+    pub(crate) async fn scan(&self, slice: &Slice, range: &Range<u32>, visit: &mut (dyn FnMut(&Row) + Send)) -> Result<()> {
+        let Some(slice) = slice.within(&self.scope) else { return Ok(()) };
+        let knows_names = self.knows_names();
+        let mut visit_shown = |mut row: Row| {
+            if !knows_names {
+                self.hide_people(&mut row);
             }
-            Group { names, totals: group.totals }
+            visit(&row);
         };
-        Ok(used.iter().map(|groups| groups.iter().map(shown).collect()).collect())
+        self.data.scan(&slice, range, &mut visit_shown).await
     }
 
-    /// The rows of one day by any facets, past the cache and without the demo's history.
-    pub(crate) async fn rows_of_day(&self, day: u32, by: Vec<Facet>) -> Result<Vec<Row>> {
-        let filter = Filter { from: day, until: day + 1, ..self.scope.usage_filter() };
-        let query =
-            UsageQuery { by, by_person: false, period: UsagePeriod::Day, filter, scope: UsageScope::Region, paging: Default::default() };
-        let mut rows = self.data.source.usage(&query).await?;
-        if !self.knows_names() {
-            let hidden_keys = self.hidden_keys(rows.iter().map(|row| &*row.facets.key));
-            for row in &mut rows {
-                self.hide(Facet::Key, &mut row.facets.key, &hidden_keys);
-                self.hide(Facet::User, &mut row.facets.user, &hidden_keys);
-            }
+    /// The same for only these keys. The slice must be grouped by key.
+    pub(crate) async fn scan_keys(
+        &self,
+        slice: &Slice,
+        keys: &BTreeSet<&str>,
+        range: &Range<u32>,
+        visit: &mut (dyn FnMut(&Row) + Send),
+    ) -> Result<()> {
+        if keys.len() > MOST_INDEXED_KEYS || keys.contains(HIDDEN) || slice.key().is_some() {
+            let mut visit_wanted = |row: &Row| {
+                if keys.contains(&*row.facets.key) {
+                    visit(row);
+                }
+            };
+            return self.scan(slice, range, &mut visit_wanted).await;
         }
-        Ok(Row::grouped(rows, &query.by))
+        for key in keys {
+            // The filter also finds the keys that have this name.
+            let mut visit_own = |row: &Row| {
+                if *row.facets.key == **key {
+                    visit(row);
+                }
+            };
+            self.scan(&slice.clone().of_key(Some(key)), range, &mut visit_own).await?;
+        }
+        Ok(())
     }
 
-    /// The people of the personal keys and tokens among these ids of usage.
-    pub(crate) fn people_of(&self, ids: &BTreeSet<String>) -> BTreeMap<String, Spender> {
-        let mut people = self.data.source.people_of(ids);
-        if !self.rights.has(Right::Names) {
-            let hidden = Spender { id: HIDDEN.to_owned(), name: HIDDEN.to_owned() };
-            for person in people.values_mut().filter(|person| !self.viewer.is_person(&person.id)) {
-                *person = hidden.clone();
-            }
-            people.extend(ids.get(HIDDEN).map(|id| (id.clone(), hidden)));
+    /// The day before which some usage of the range is no longer kept. `None` if it is whole.
+    pub(crate) async fn deleted_before(&self, slice: &Slice, range: &Range<u32>) -> Result<Option<u32>> {
+        let Some(slice) = slice.within(&self.scope) else { return Ok(None) };
+        self.data.deleted_before(&slice, range).await
+    }
+
+    /// The person of a personal key or of tokens, by the id that usage has.
+    pub(crate) fn spender(&self, id: &str) -> Option<Spender> {
+        if id.is_empty() {
+            return None;
         }
-        people
+        let hidden = || Spender { id: HIDDEN.to_owned(), name: HIDDEN.to_owned() };
+        let knows_all = self.rights.has(Right::Names);
+        if id == HIDDEN && !knows_all {
+            return Some(hidden());
+        }
+        let person = self.spenders.get_or_init(|| self.data.source.spenders())(id)?;
+        Some(if knows_all || self.viewer.is_person(&person.id) { person } else { hidden() })
+    }
+
+    /// The name of the issuer, and the position of its mapping, that a person's stored claims select.
+    pub(crate) fn mapping_of(&self, person: &PersonId) -> Option<(String, usize)> {
+        self.data.source.mapping_of(person)
+    }
+
+    /// The fingerprint of the mapping that a person's last token selected.
+    pub(crate) fn token_mapping(&self, person: &PersonId) -> Option<u64> {
+        self.data.source.token_mapping(person)
+    }
+
+    pub(crate) fn budgets_of(&self, key: &KeyInfo) -> Budgets {
+        self.data.source.budgets_of(key)
     }
 
     /// Empty if it is unknown, erased or not for this viewer.
@@ -88,6 +121,9 @@ impl Reader<'_> {
     /// Revoked keys included, whose ids only usage can have given to a page.
     pub(crate) async fn key_names(&self, mut ids: BTreeSet<String>) -> Result<BTreeMap<String, String>> {
         ids.retain(|id| !self.is_foreign(id));
+        if ids.is_empty() {
+            return Ok(BTreeMap::new());
+        }
         self.data.source.key_names(ids).await
     }
 
@@ -97,28 +133,40 @@ impl Reader<'_> {
     }
 
     /// Every limit that applies to these keys and tokens, those of the teams above the scope included.
-    pub(crate) async fn limits_of(&self, mut ids: Vec<String>) -> Result<BudgetList> {
-        ids.retain(|id| !self.is_foreign(id));
-        self.data.source.limits_of(ids).await
+    pub(crate) async fn limits_of(&self, mut consumers: Vec<Consumer>) -> Result<BudgetList> {
+        consumers.retain(|consumer| !self.is_foreign(&consumer.key));
+        if consumers.iter().all(|consumer| consumer.mapping.is_none()) {
+            return self.data.source.limits_of(consumers.into_iter().map(|consumer| consumer.key).collect()).await;
+        }
+        self.data.source.counters(CounterQuery { limits_of: consumers, ..CounterQuery::default() }).await
     }
 
-    pub(crate) async fn budgets(&self, mut owners: Vec<Owner>) -> Result<BudgetList> {
+    /// The budgets of owners, and the counters that users have of their own.
+    pub(crate) async fn counters(&self, mut owners: Vec<Owner>, mut users: Vec<Consumer>) -> Result<BudgetList> {
         let catalog = self.catalog()?;
         owners.retain(|owner| match owner {
             Owner::Organisation(name) => self.scope.contains(&Scope::of(Some(name), None)),
             Owner::Workspace(name) => self.scope.contains(&Scope::of(catalog.organisation_of(name), Some(name))),
             Owner::Key(id) => self.key(id).is_some(),
         });
-        let mut list = self.data.budgets(owners).await?;
-        if !self.rights.has(Right::Names) {
-            // Numbers keep the counters of different users apart.
-            let mut numbers = BTreeMap::new();
-            for user in list.users.iter_mut().chain(&mut list.budgets).filter_map(|budget| budget.user.as_mut()) {
-                let next = numbers.len();
-                *user = numbers.entry(std::mem::take(user)).or_insert(next).to_string();
-            }
-        }
-        Ok(list)
+        users.retain(|user| !self.is_foreign(&user.key) && self.may_name(user));
+        self.data.counters(CounterQuery { owners, users, limits_of: Vec::new() }).await
+    }
+
+    /// Those with a budget whose newest spend the usage totals may lack.
+    pub(crate) async fn active_consumers(&self) -> Result<Vec<Consumer>> {
+        let catalog = self.catalog()?;
+        let is_in_scope = |consumer: &Consumer| match catalog.mapping_of(consumer) {
+            Some(mapping) => self.scope.contains(&catalog.scope_of(mapping)),
+            None => self.key(&consumer.key).is_some(),
+        };
+        let mut consumers = self.data.source.active_consumers().await;
+        consumers.retain(|consumer| is_in_scope(consumer) && self.may_name(consumer));
+        Ok(consumers)
+    }
+
+    fn may_name(&self, consumer: &Consumer) -> bool {
+        self.knows_names() || (consumer.end_user.is_none() && !self.is_hidden(&consumer.key))
     }
 
     /// The holder of a key knows whom it has served.
@@ -139,16 +187,20 @@ impl Reader<'_> {
         self.data.source.key(id).is_some_and(|key| !self.may_know(&key))
     }
 
-    fn hidden_keys<'k>(&self, ids: impl Iterator<Item = &'k str>) -> BTreeSet<String> {
-        let ids: BTreeSet<&str> = ids.collect();
-        let people = self.people_of(&ids.into_iter().map(str::to_owned).collect());
-        people.into_iter().filter(|(_, person)| person.id == HIDDEN).map(|(id, _)| id).collect()
+    fn is_hidden(&self, key: &str) -> bool {
+        self.spender(key).is_some_and(|person| person.id == HIDDEN)
     }
 
-    fn hide(&self, facet: Facet, name: &mut Arc<str>, hidden_keys: &BTreeSet<String>) {
-        let is_viewer = || self.viewer.person.as_ref().is_some_and(|person| PersonId::is_same_subject(person.subject(), name));
-        if (facet == Facet::Key && hidden_keys.contains(&**name)) || (facet == Facet::User && !name.is_empty() && !is_viewer()) {
-            *name = HIDDEN.into();
+    fn hide_people(&self, row: &mut Row) {
+        if self.is_hidden(&row.facets.key) {
+            row.facets.key = HIDDEN.into();
+        }
+        let user = &row.facets.user;
+        if !user.is_empty() && !self.viewer.person.as_ref().is_some_and(|person| PersonId::is_same_subject(person.subject(), user)) {
+            row.facets.user = HIDDEN.into();
         }
     }
 }
+
+/// Each is a query of its own. For more, one scan is faster.
+const MOST_INDEXED_KEYS: usize = 500;

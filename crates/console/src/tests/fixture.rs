@@ -4,24 +4,28 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{ControlFlow, Range};
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 
+use futures_util::stream::{self, BoxStream, StreamExt};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tidegate_admin::Permission::{Needs, Read};
 use tidegate_admin::read::{
-    Activity, BatchList, BatchSummary, Budget, BudgetList, CapacityReport, ExperimentList, Explanation, FailedQuery, FailureList,
-    FailureQuery, FileList, FileSummary, Health, HealthTable, Owner, RegionProgress, ReportedIncident, ReportedInterval, ReportedProvider,
-    RequestError, RequestList, RequestQuery, RequestSummary, UptimeQuery, UptimeReport, UptimeSlot, UsagePeriod, UsageQuery,
-    WorkspaceStorage,
+    Activity, BatchList, BatchSummary, Budget, BudgetList, CapacityReport, Consumer, CounterQuery, ExperimentList, Explanation,
+    FailedQuery, FailureList, FailureQuery, FileList, FileSummary, Health, HealthTable, Owner, RegionProgress, ReportedIncident,
+    ReportedInterval, ReportedProvider, RequestError, RequestList, RequestQuery, RequestSummary, UptimeQuery, UptimeReport, UptimeSlot,
+    UsagePeriod, UsageQuery, WorkspaceStorage,
 };
 use tidegate_admin::{AdminError, Client, InProcess, Json, PREFIX, Result, Role, Routes, State};
 use tidegate_identity::PersonId;
 use tidegate_ledger::{Facets, Money, PROBES_KEY, Period, PriceTable, Rate, Row, UsageTotals};
+use tidegate_quota::{Dimension, Limit, Scope, Window};
 use tidegate_routing::{CredentialSpec, EndpointSpec, ModelSpec, ProviderSpec, Snapshot, SnapshotSpec};
 use tidegate_runtime::{BoxFuture, Clock};
 
-use crate::{Catalog, KeyInfo, ModelInfo, PersonInfo, PriceHistory, Prices, Resolution, SignIn, Source, Team};
+use crate::{
+    Budgets, Catalog, IssuerInfo, KeyInfo, MappingInfo, ModelInfo, PersonInfo, PriceHistory, Prices, Resolution, SignIn, Source, Team,
+};
 
 /// Endpoints with their prompt price in cents per million tokens.
 pub(crate) fn catalog_of(endpoints: Vec<(EndpointSpec, u64)>, teams: Vec<Team>) -> Catalog {
@@ -88,6 +92,14 @@ pub(crate) struct Fixture {
     pub(crate) reads: AtomicU64,
     /// Adds the usage of a colleague of the member, and an uptime report with counts.
     pub(crate) is_crowded: AtomicBool,
+    /// Adds so many keys `many-N` and tokens `jwt:idp:many-N` to the workspace `search`. Each costs N cents a day.
+    pub(crate) many: AtomicU64,
+    /// A key that has just used its budget up. The usage totals do not have that yet.
+    pub(crate) just_spent: Mutex<Option<String>>,
+    pub(crate) counters_read: AtomicU64,
+    /// Usage from this day on cannot be read.
+    pub(crate) fails_from: AtomicU32,
+    pub(crate) deleted_before: AtomicU32,
     /// They are those of `globex`.
     pub(crate) failures: Mutex<FailureList>,
     clock: Clock,
@@ -95,10 +107,17 @@ pub(crate) struct Fixture {
 
 impl Fixture {
     pub(crate) fn new(provider: &str, clock: Clock) -> Self {
+        let daily = |scope, dollars: u64| {
+            Budgets::of(&[Limit::new(scope, Dimension::Spend(Window::Day), dollars * 1_000_000)], &Default::default())
+        };
+        let mapping = MappingInfo { workspace: Some("search".into()), budgets: daily(Scope::Key, 4), ..MappingInfo::default() };
+        let issuer =
+            IssuerInfo { name: "idp".into(), issuer: "https://tokens.test".into(), mappings: vec![mapping], ..IssuerInfo::default() };
         let team = |organisation: &str, workspace: Option<&str>| Team {
             organisation: organisation.into(),
             workspace: workspace.map(Into::into),
             limits: vec![json!({ "spend_per_day": 5 })],
+            budgets: daily(if workspace.is_some() { Scope::Workspace } else { Scope::Organisation }, 5),
             alerts: Vec::new(),
         };
         let teams = vec![
@@ -114,17 +133,59 @@ impl Fixture {
         let member = crate::Binding { role: crate::Role::Member, groups, subjects, organisation: None, workspace };
         let changes = Arc::default();
         Self {
-            catalog: Arc::new(catalog_of(vec![(EndpointSpec::new("e", provider, "x/m"), 100)], teams).with_role_bindings(vec![member])),
+            catalog: Arc::new(
+                catalog_of(vec![(EndpointSpec::new("e", provider, "x/m"), 100)], teams)
+                    .with_role_bindings(vec![member])
+                    .with_issuers(vec![issuer]),
+            ),
             admin: admin(Arc::clone(&changes)),
             changes,
             records: Mutex::default(),
             factor: AtomicU64::new(1),
             reads: AtomicU64::new(0),
             is_crowded: AtomicBool::new(false),
+            many: AtomicU64::new(0),
+            just_spent: Mutex::default(),
+            counters_read: AtomicU64::new(0),
+            fails_from: AtomicU32::new(u32::MAX),
+            deleted_before: AtomicU32::new(0),
             quality: Mutex::default(),
             failures: Mutex::new(FailureList { edges: 1, ..FailureList::default() }),
             clock,
         }
+    }
+
+    fn many_keys(&self) -> impl Iterator<Item = String> + use<> {
+        (1..=self.many.load(Ordering::Relaxed)).map(|number| format!("many-{number:04}"))
+    }
+
+    /// The rows of so many days or hours together.
+    fn rows(&self, query: &UsageQuery, period: Period, periods: u64) -> Vec<Row> {
+        let times = self.factor.load(Ordering::Relaxed) * periods;
+        let row = |[key, organisation, workspace, _]: [&str; 4]| {
+            let cost = Money::from_picodollars(picodollars_a_day(key) * i128::from(times));
+            let totals = UsageTotals { requests: 100 * times, prompt_tokens: 1_000 * times, cost, charged: cost, ..UsageTotals::default() };
+            let [key, organisation, workspace, user, app, model, endpoint] =
+                [key, organisation, workspace, &format!("user of {key}"), &format!("{MARKUP} {organisation}"), "x/m", "e"].map(Into::into);
+            Row { period, facets: Facets { key, organisation, workspace, user, app, model, endpoint, ..Facets::default() }, totals }
+        };
+        let many: Vec<String> = self.many_keys().flat_map(|key| [format!("jwt:idp:{key}"), key]).collect();
+        KEYS.into_iter()
+            .chain([[PROBES_KEY, "", "", ""], ["(shadow:trial)", "", "", ""]])
+            .chain(self.is_crowded.load(Ordering::Relaxed).then_some(["jwt:idp:colleague", "acme", "search", ""]))
+            .chain(many.iter().map(|key| [key, "acme", "search", ""]))
+            .map(row)
+            .filter(|row| query.filter.wants(row))
+            .collect()
+    }
+
+    /// A counter has one micro-dollar more than the usage totals, for a running request.
+    fn counter(&self, owner: Owner, dollars: u64) -> Budget {
+        self.counters_read.fetch_add(1, Ordering::Relaxed);
+        let (Owner::Key(name) | Owner::Workspace(name) | Owner::Organisation(name)) = &owner;
+        let rejecting = self.just_spent.lock().as_ref() == Some(name);
+        let used = if rejecting { dollars * 1_000_000 } else { (picodollars_a_day(name) / 1_000_000) as u64 + 1 };
+        Budget { rejecting, ..budget(owner, dollars * 1_000_000, used) }
     }
 
     fn all_requests() -> impl Iterator<Item = RequestSummary> {
@@ -138,6 +199,10 @@ impl Fixture {
             ..RequestSummary::default()
         })
     }
+}
+
+fn picodollars_a_day(key: &str) -> i128 {
+    key.split_once("many-").map_or(1_000_000_000_001, |(_, number)| number.parse::<i128>().unwrap() * 10_000_000_000)
 }
 
 /// The routes of the admin API that the console calls, with their permissions.
@@ -265,28 +330,33 @@ impl Source for Fixture {
     fn usage<'a>(&'a self, query: &'a UsageQuery) -> BoxFuture<'a, Result<Vec<Row>>> {
         Box::pin(async move {
             self.reads.fetch_add(1, Ordering::Relaxed);
-            let periods = u64::from(query.filter.until - query.filter.from);
-            let times = self.factor.load(Ordering::Relaxed) * if query.period == UsagePeriod::Hour { 1 } else { periods };
-            let cost = Money::from_picodollars(1_000_000_000_001 * i128::from(times));
-            let totals = UsageTotals { requests: 100 * times, prompt_tokens: 1_000 * times, cost, charged: cost, ..UsageTotals::default() };
-            let row = |[key, organisation, workspace, _]: [&str; 4]| {
-                let [key, organisation, workspace, user, app, model, endpoint] =
-                    [key, organisation, workspace, &format!("user of {key}"), &format!("{MARKUP} {organisation}"), "x/m", "e"]
-                        .map(Into::into);
-                Row {
-                    period: Period::Total,
-                    facets: Facets { key, organisation, workspace, user, app, model, endpoint, ..Facets::default() },
-                    totals,
+            let days = query.filter.from..query.filter.until;
+            Ok(match query.period {
+                UsagePeriod::Hour => self.rows(query, Period::Total, 1),
+                _ if days.end > self.fails_from.load(Ordering::Relaxed) => {
+                    return Err(AdminError::unavailable("unavailable", "the disk has failed"));
                 }
-            };
-            Ok(KEYS
-                .into_iter()
-                .chain([[PROBES_KEY, "", "", ""], ["(shadow:trial)", "", "", ""]])
-                .chain(self.is_crowded.load(Ordering::Relaxed).then_some(["jwt:idp:colleague", "acme", "search", ""]))
-                .map(row)
-                .filter(|row| query.filter.wants(row))
-                .collect())
+                UsagePeriod::Day => days.flat_map(|day| self.rows(query, Period::Day(day), 1)).collect(),
+                UsagePeriod::All => self.rows(query, Period::Total, days.len() as u64),
+            })
         })
+    }
+
+    /// Each row is split over two chunks.
+    fn usage_chunks(&self, query: UsageQuery) -> BoxStream<'_, Result<Vec<Row>>> {
+        let split = |rows: Result<Vec<Row>>| {
+            let Ok(mut rows) = rows else { return stream::iter(vec![rows]) };
+            let requests = |row: &mut Row| Row {
+                totals: UsageTotals { requests: std::mem::take(&mut row.totals.requests), ..UsageTotals::default() },
+                ..row.clone()
+            };
+            stream::iter(vec![Ok(rows.iter_mut().map(requests).collect()), Ok(rows)])
+        };
+        stream::once(async move { self.usage(&query).await }).flat_map(split).boxed()
+    }
+
+    fn usage_deleted_before<'a>(&'a self, query: &'a UsageQuery) -> BoxFuture<'a, Result<Option<u32>>> {
+        Box::pin(async move { Ok(Some(self.deleted_before.load(Ordering::Relaxed)).filter(|day| query.filter.from < *day)) })
     }
 
     fn usage_versions<'a>(&'a self, _: &'a UsageQuery, ranges: Vec<Range<u32>>) -> BoxFuture<'a, Result<Vec<u64>>> {
@@ -332,14 +402,28 @@ impl Source for Fixture {
         })
     }
 
-    fn budgets(&self, owners: Vec<Owner>) -> BoxFuture<'_, Result<BudgetList>> {
+    fn counters(&self, query: CounterQuery) -> BoxFuture<'_, Result<BudgetList>> {
         Box::pin(async move {
-            Ok(BudgetList { budgets: owners.into_iter().map(|owner| budget(owner, 5, 1)).collect(), ..BudgetList::default() })
+            let of_token = |consumer: Consumer| {
+                consumer.mapping?;
+                let budget = self.counter(Owner::Key(consumer.key.clone()), 4);
+                Some(Budget { user: Some(consumer.key.clone()), for_key: Some(consumer.key), ..budget })
+            };
+            let of_owners = query.owners.into_iter().map(|owner| self.counter(owner, 5));
+            Ok(BudgetList {
+                budgets: of_owners.chain(query.limits_of.into_iter().filter_map(of_token)).collect(),
+                users: query.users.into_iter().filter_map(of_token).collect(),
+                ..BudgetList::default()
+            })
         })
     }
 
+    fn active_consumers(&self) -> BoxFuture<'_, Vec<Consumer>> {
+        Box::pin(async move { self.just_spent.lock().iter().map(|key| Consumer { key: key.clone(), ..Consumer::default() }).collect() })
+    }
+
     fn limits_of(&self, keys: Vec<String>) -> BoxFuture<'_, Result<BudgetList>> {
-        Box::pin(self.budgets(keys.into_iter().map(Owner::Key).collect()))
+        self.counters(CounterQuery { owners: keys.into_iter().map(Owner::Key).collect(), ..CounterQuery::default() })
     }
 
     fn capacity(&self) -> BoxFuture<'_, CapacityReport> {
@@ -395,11 +479,13 @@ impl Source for Fixture {
     }
 
     fn keys(&self, after: Option<&str>, visit: &mut dyn FnMut(KeyInfo) -> ControlFlow<()>) {
-        let _ = KEYS.iter().filter(|[id, ..]| Some(*id) > after).filter_map(|[id, ..]| self.key(id)).try_for_each(visit);
+        let ids: BTreeSet<String> = KEYS.iter().map(|[id, ..]| (*id).to_owned()).chain(self.many_keys()).collect();
+        let _ = ids.iter().filter(|id| Some(id.as_str()) > after).filter_map(|id| self.key(id)).try_for_each(visit);
     }
 
     fn key(&self, id: &str) -> Option<KeyInfo> {
-        let [id, organisation, workspace, creator] = KEYS.into_iter().find(|[known, ..]| *known == id)?;
+        let many = id.starts_with("many-").then_some([id, "acme", "search", "root"]);
+        let [id, organisation, workspace, creator] = KEYS.into_iter().find(|[known, ..]| *known == id).or(many)?;
         Some(KeyInfo {
             id: id.into(),
             name: id.into(),

@@ -7,8 +7,8 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tidegate_admin::api::{ConnectionTests, EdgeSettingsList};
 use tidegate_admin::read::{
-    Activity, BatchList, BatchSummary, Budget, BudgetList, CapacityReport, ConnectionTest, EdgeQuery, EdgeSettings, Explanation,
-    FailedQuery, FailureList, FailureQuery, FileDeletion, FileList, Owner, RequestList, RequestQuery,
+    Activity, BatchList, BatchSummary, Budget, BudgetList, CapacityReport, ConnectionTest, Consumer, CounterQuery, EdgeQuery, EdgeSettings,
+    Explanation, FailedQuery, FailureList, FailureQuery, FileDeletion, FileList, Owner, RequestList, RequestQuery,
 };
 use tidegate_admin::{AdminError, Json, Path, Result};
 use tidegate_proto::Kind;
@@ -105,7 +105,10 @@ pub(super) async fn budgets(admin: &Admin, owners: Vec<Owner>) -> BudgetList {
 
 async fn counters(admin: &Admin, query: &EdgeQuery) -> BudgetList {
     let mut results: Results<BudgetList> = send(admin, query, Reach::OnePerRegion).await;
-    if results.values.iter().flat_map(|list| &list.budgets).any(|budget| budget.edge.is_some()) {
+    // An edge without Redis counts by itself, and each edge finds only the users whom it has served.
+    let finds_users = matches!(query, EdgeQuery::Budgets(_));
+    let needs_all = |budget: &Budget| budget.edge.is_some() || (finds_users && budget.per_user);
+    if results.values.iter().flat_map(|list| list.budgets.iter().chain(&list.users)).any(needs_all) {
         results = send(admin, query, Reach::AllEdges).await;
     }
     let mut all = BudgetList { missing: results.missing.into_iter().chain(results.failed).collect(), ..BudgetList::default() };
@@ -129,6 +132,21 @@ impl Admin {
     /// Every limit that applies to these API keys, with their own counters.
     pub async fn limits_of(&self, keys: Vec<String>) -> BudgetList {
         counters(self, &EdgeQuery::Limits(keys)).await
+    }
+
+    /// The counters that the query names, in each place that counts them.
+    pub async fn counters(&self, query: CounterQuery) -> BudgetList {
+        counters(self, &EdgeQuery::Counters(query)).await
+    }
+
+    /// Those with a budget whose newest spend the usage totals may lack. Each edge has an equal share of the list.
+    pub async fn active_consumers(&self) -> Vec<Consumer> {
+        let lists = send::<Vec<Consumer>>(self, &EdgeQuery::ActiveConsumers, Reach::AllEdges).await.values;
+        let mut ranked: Vec<(Consumer, usize)> = lists.into_iter().flat_map(|list| list.into_iter().zip(0..)).collect();
+        ranked.sort();
+        ranked.dedup_by(|a, b| a.0 == b.0);
+        ranked.sort_by_key(|(_, rank)| *rank);
+        ranked.into_iter().take(MOST_ACTIVE).map(|(consumer, _)| consumer).collect()
     }
 
     /// When any edge last accepted each of these API keys, in Unix seconds, as far as edges remember.
@@ -237,5 +255,7 @@ async fn send<T: DeserializeOwned>(admin: &Admin, query: &EdgeQuery, reach: Reac
     all
 }
 
+/// The counters of each are read next.
+const MOST_ACTIVE: usize = 300;
 /// An edge waits this long for a provider, an object store or a search of its journal.
 const TEST_SECONDS: u32 = 10;

@@ -196,6 +196,12 @@ impl Admin {
         Arc::clone(&last.insert(current.unwrap_or_else(|| (state.revision(), Arc::new(Directory::of(&state))))).1)
     }
 
+    /// Finds the person of an id of usage, among the people of this moment.
+    pub fn spenders(&self) -> impl Fn(&str) -> Option<Spender> + Send + Sync + use<> {
+        let directory = self.directory();
+        move |id| directory.spender(id)
+    }
+
     /// The one person that the text names. See [`PersonPath`].
     async fn find_person(&self, state: &State, text: &str) -> Result<PersonId> {
         let directory = Directory::of(state);

@@ -27,7 +27,7 @@ pub(crate) struct Issuers {
     /// By their IDs, the holders of tokens that say more than the control plane knows.
     pub(crate) unreported: Mutex<HashMap<Arc<str>, Holder>>,
     /// What has been in that list lately. Two tokens of one person may have different addresses.
-    listed: Cache<(String, String, u64), ()>,
+    listed: Cache<(String, String, u64, u64), ()>,
 }
 
 /// Without a principal if no mapping gives the token access.
@@ -137,6 +137,15 @@ impl Issuers {
         self.all.iter().find(|issuer| issuer.config.name == name).map(|issuer| PersonId::new(&issuer.config.issuer, subject))
     }
 
+    /// The holder of the tokens that are counted under this ID, under the mapping at this position. Only for looking at their limits.
+    pub(crate) fn holder(&self, usage_key: &str, mapping: usize, people: &People) -> Option<Principal> {
+        let (name, subject) = PersonId::split_usage_key(usage_key)?;
+        let issuer = self.all.iter().find(|issuer| issuer.config.name == name)?;
+        let (policy, membership) = issuer.grants.get(mapping)?.clone();
+        let person = people.stored(&PersonId::new(&issuer.config.issuer, subject)).cloned();
+        Some(Principal::of_token(usage_key, person, policy, membership))
+    }
+
     /// One identity provider can have an entry for each audience.
     fn entries_of<'a>(&'a self, issuer: &'a str) -> impl Iterator<Item = &'a IssuerConfig> {
         self.all.iter().map(|issuer| &issuer.config).filter(move |entry| entry.issuer == issuer)
@@ -169,7 +178,7 @@ impl Issuers {
 
         let id = people.stored(&ids[0]).map_or_else(|| ids[0].clone(), |person| PersonId::new(iss, person.id.subject()));
         let person = people.stored(&id);
-        let report = holder::report(&issuer.config, &id, person.map(|person| &**person), &claims, now);
+        let mut report = holder::report(&issuer.config, &id, person.map(|person| &**person), &claims, now);
         let groups = IssuerConfig::directory_groups(self.all.iter().map(|issuer| &issuer.config), iss, listing.as_deref());
         let mapping = issuer.config.tested_claims(claims, groups).select(mappings.iter().map(|mapping| &mapping.claims));
         let Some(mapping) = mapping.map_err(|undecided| AuthFailure::Forbidden(undecided.message()))? else {
@@ -180,6 +189,9 @@ impl Issuers {
             return Err(AuthFailure::Unmapped);
         };
 
+        if mappings.len() > 1 {
+            report.mapping = mappings[mapping].fingerprint();
+        }
         let (policy, membership) = issuer.grants[mapping].clone();
         let new = || Arc::new(Principal::of_token(&id.usage_key(name), person.cloned(), policy, membership));
         let key = (number, mapping, id.subject().to_owned());
@@ -190,7 +202,7 @@ impl Issuers {
 
     fn note_holder(&self, principal: Option<Arc<Principal>>, person: Option<&Arc<Person>>, token: RecordToken) {
         let is_news = person.is_none_or(|person| token.added_to(&person.record).is_some());
-        let listed_as = (token.token_id.clone(), token.name.clone(), token.issued_at);
+        let listed_as = (token.token_id.clone(), token.name.clone(), token.issued_at, token.mapping);
         let mut unreported = self.unreported.lock();
         if is_news && unreported.len() < MOST_UNREPORTED && self.listed.insert_new(&listed_as, ()) {
             unreported.insert(token.token_id.as_str().into(), (principal, token));

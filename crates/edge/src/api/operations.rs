@@ -19,12 +19,12 @@ use std::sync::Arc;
 use tidegate_admin::Permission::{Public, Read};
 use tidegate_admin::operations::OpsResult;
 use tidegate_admin::read::{
-    self, Activity, BatchList, BudgetList, CapacityReport, ExperimentList, Explanation, FailedQuery, FailureList, FailureQuery, FileList,
-    Health, Model, ModelEndpoint, ModelList, Owner, ReadSource, RequestId, RequestList, RequestQuery, UptimeQuery, UptimeReport,
-    UsageQuery, UsageReport,
+    self, Activity, BatchList, BudgetList, CapacityReport, Consumer, CounterQuery, ExperimentList, Explanation, FailedQuery, FailureList,
+    FailureQuery, FileList, Health, Model, ModelEndpoint, ModelList, Owner, ReadSource, RequestId, RequestList, RequestQuery, UptimeQuery,
+    UptimeReport, UsageQuery, UsageReport,
 };
 use tidegate_admin::{AdminError, Json, Path, Query, Result, Routes, State};
-use tidegate_ledger::Row;
+use tidegate_ledger::{Period, Row};
 use tidegate_routing::{EndpointId, EndpointIndex};
 use tidegate_runtime::BoxFuture;
 use tidegate_runtime::ops::Readiness;
@@ -83,6 +83,11 @@ impl EdgeSource {
         Ok(usage::rows(&self.shared, query).await?.1)
     }
 
+    /// The first period that is kept, if those rows may lack deleted usage from before it.
+    pub fn usage_deleted_before(&self, query: &UsageQuery) -> Result<Option<Period>> {
+        usage::deleted_before(&self.shared, query)
+    }
+
     /// The newest failed requests, with only what may be stored away from this edge.
     #[must_use]
     pub fn failed_requests(&self, query: FailedQuery) -> Vec<Explanation> {
@@ -92,6 +97,17 @@ impl EdgeSource {
     /// Every limit that applies to these API keys, with their own counters.
     pub async fn limits_of(&self, keys: Vec<String>) -> Result<BudgetList> {
         budgets::of_keys(&self.shared, keys).await
+    }
+
+    /// The counters that the query names.
+    pub async fn counters(&self, query: CounterQuery) -> Result<BudgetList> {
+        budgets::counters(&self.shared, query).await
+    }
+
+    /// Those with a budget whose newest spend the usage totals may lack.
+    #[must_use]
+    pub fn active_consumers(&self) -> Vec<Consumer> {
+        budgets::active_consumers(&self.shared)
     }
 
     /// What this edge has recorded of an endpoint or a provider since its start.

@@ -66,7 +66,7 @@ pub(crate) async fn own_account(
 }
 
 /// Raises the account's budgets to what the ledger says. What cannot be read now is left to the task that restores all budgets.
-async fn restore_spend(shared: &Shared, state: &RoutingState, principal: &Principal, account: &Account) {
+pub(crate) async fn restore_spend(shared: &Shared, state: &RoutingState, principal: &Principal, account: &Account) {
     let mut due = Budgets::default();
     let own = shared.spend.ledger.totals();
     let retention = shared.config.ledger.retention();

@@ -2307,6 +2307,9 @@ pub struct Person {
     /// The `sub` of their tokens, if that is not their subject and they have never signed in.
     #[prost(string, tag = "14")]
     pub sub: ::prost::alloc::string::String,
+    /// The fingerprint of the mapping that their last token selected, for showing their budgets. 0 if it is unknown, or the issuer has only one.
+    #[prost(fixed64, tag = "15")]
+    pub token_mapping: u64,
 }
 /// A role in a workspace, which lasts while the claim matches the pattern. Both are empty for a role that names the person.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -4465,6 +4468,9 @@ pub struct RecordToken {
     pub issued_at: u64,
     #[prost(bytes = "bytes", tag = "6")]
     pub claims: ::prost::bytes::Bytes,
+    /// As `token_mapping` in `Person`.
+    #[prost(fixed64, tag = "7")]
+    pub mapping: u64,
 }
 /// Replaces a person's grant of that workspace and dimension. One of nothing removes it.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

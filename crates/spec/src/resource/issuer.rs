@@ -192,6 +192,18 @@ pub struct ClaimMapping {
 }
 
 impl ClaimMapping {
+    /// Identifies it by its conditions, wherever it stands in the list. Never 0. It is stored, so it must not change between versions.
+    #[must_use]
+    pub fn fingerprint(&self) -> u64 {
+        let mut hasher = blake3::Hasher::new();
+        for (claim, pattern) in &self.claims {
+            hasher.update(format!("{claim}\0{pattern}\0").as_bytes());
+        }
+        let mut bytes = [0; 8];
+        hasher.finalize_xof().fill(&mut bytes);
+        u64::from_le_bytes(bytes) | 1
+    }
+
     fn restricts(&self) -> bool {
         let KeyPolicy { allowed_models, limits, preferences, rules, deny_premium_tiers, deny_paid_tools, .. } = &self.policy;
         !allowed_models.is_empty()

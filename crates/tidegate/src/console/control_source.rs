@@ -8,17 +8,19 @@ use std::ops::{ControlFlow, Range};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use futures_util::stream::{self, BoxStream};
 use parking_lot::Mutex;
 use prost::Message;
 use secrecy::SecretString;
 use tidegate_admin::read::{
-    Activity, BatchList, BudgetList, CapacityReport, ExperimentList, Explanation, FailedQuery, FailureList, FailureQuery, FileList, Health,
-    Owner, ReadSource, RegionProgress, RequestList, RequestQuery, Spender, UptimeQuery, UptimeReport, UptimeSlot, UsagePeriod, UsageQuery,
-    UsageScope,
+    Activity, BatchList, BudgetList, CapacityReport, Consumer, CounterQuery, ExperimentList, Explanation, FailedQuery, FailureList,
+    FailureQuery, FileList, Health, ReadSource, RegionProgress, RequestList, RequestQuery, UptimeQuery, UptimeReport, UptimeSlot,
+    UsagePeriod, UsageQuery, UsageScope,
 };
 use tidegate_admin::{InProcess, Result};
 use tidegate_console::{
     Catalog, ConsoleConfig, KeyAccess, KeyInfo, Listing, PersonInfo, PriceHistory, Prices, RefreshTokens, Resolution, SignIn, Source,
+    SpenderLookup,
 };
 use tidegate_control::admin::Admin;
 use tidegate_control::log::state::{Id, organisation_of};
@@ -28,8 +30,8 @@ use tidegate_edge::config::{IssuerConfig, KeyPolicy};
 use tidegate_edge::control_link::compile_resources;
 use tidegate_identity::{Claims, PersonId};
 use tidegate_ledger::{Filter, Row};
-use tidegate_proto::Kind;
 use tidegate_proto::v1::{Key, KeyRole, Person, Resource};
+use tidegate_proto::{Digest, Kind};
 use tidegate_routing::EndpointId;
 use tidegate_runtime::BoxFuture;
 use tidegate_runtime::api_key::{self, Digester};
@@ -47,6 +49,8 @@ pub(crate) struct ControlSource {
     directory: PathBuf,
     demo_address: Option<SocketAddr>,
     compiled: Mutex<Option<Arc<Compiled>>>,
+    /// With the digest of the resources that it was made from.
+    spenders: Mutex<Option<(Digest, SpenderLookup)>>,
 }
 
 /// What is derived from one revision of the configuration. A change of keys or overrides does not make a new one.
@@ -54,6 +58,8 @@ struct Compiled {
     revision: u64,
     /// The version of the discovered models.
     discovered: u64,
+    /// The log index of the last top-up or refund. Those make no revision.
+    top_up: u64,
     catalog: Result<Arc<Catalog>>,
     prices: Arc<PriceHistory>,
     owners: Owners,
@@ -72,6 +78,7 @@ impl ControlSource {
             directory,
             demo_address: None,
             compiled: Mutex::default(),
+            spenders: Mutex::default(),
         }
     }
 
@@ -84,7 +91,8 @@ impl ControlSource {
         let state = self.published.load();
         let revision = state.history().revisions().next_back().map_or(state.history().floor(), |revision| revision.index);
         let discovered = self.admin.discovered().version();
-        let current = known.take().filter(|known| (known.revision, known.discovered) == (revision, discovered));
+        let top_up = state.credit_entries().last_index();
+        let current = known.take().filter(|known| (known.revision, known.discovered, known.top_up) == (revision, discovered, top_up));
         let current = current.unwrap_or_else(|| Arc::new(self.compile(&state, revision, discovered)));
         Arc::clone(known.insert(current))
     }
@@ -102,6 +110,7 @@ impl ControlSource {
         Compiled {
             revision,
             discovered,
+            top_up: state.credit_entries().last_index(),
             owners: mesh.as_ref().map(Owners::of).unwrap_or_default(),
             catalog: mesh.map_err(|_| invalid_configuration()).and_then(|mesh| catalog_of(&mesh, &self.countries)).map(Arc::new),
             prices: Arc::new(prices),
@@ -177,6 +186,15 @@ impl Source for ControlSource {
         Box::pin(self.admin.usage_versions(query, ranges))
     }
 
+    fn usage_deleted_before<'a>(&'a self, query: &'a UsageQuery) -> BoxFuture<'a, Result<Option<u32>>> {
+        Box::pin(async move { Ok(self.admin.usage_deleted_before(query).await?.map(|first| first.day().number())) })
+    }
+
+    fn usage_chunks(&self, query: UsageQuery) -> BoxStream<'_, Result<Vec<Row>>> {
+        let mut chunks = self.admin.usage_chunks(query);
+        Box::pin(stream::poll_fn(move |context| chunks.poll_recv(context)))
+    }
+
     fn regions(&self) -> BoxFuture<'_, Result<Vec<RegionProgress>>> {
         Box::pin(async move {
             let query = UsageQuery {
@@ -203,8 +221,12 @@ impl Source for ControlSource {
         self.admin.failures(query)
     }
 
-    fn budgets(&self, owners: Vec<Owner>) -> BoxFuture<'_, Result<BudgetList>> {
-        self.admin.budgets(owners)
+    fn counters(&self, query: CounterQuery) -> BoxFuture<'_, Result<BudgetList>> {
+        Box::pin(async move { Ok(self.admin.counters(query).await) })
+    }
+
+    fn active_consumers(&self) -> BoxFuture<'_, Vec<Consumer>> {
+        Box::pin(self.admin.active_consumers())
     }
 
     fn limits_of(&self, keys: Vec<String>) -> BoxFuture<'_, Result<BudgetList>> {
@@ -282,8 +304,25 @@ impl Source for ControlSource {
         Box::pin(self.admin.key_names(ids))
     }
 
-    fn people_of(&self, ids: &BTreeSet<String>) -> BTreeMap<String, Spender> {
-        self.admin.people_of(ids)
+    fn spenders(&self) -> SpenderLookup {
+        let mut known = self.spenders.lock();
+        let digest = self.published.load().newest().digest();
+        let current = known.take().filter(|(made_from, _)| *made_from == digest);
+        let current = current.unwrap_or_else(|| (digest, Arc::new(self.admin.spenders())));
+        Arc::clone(&known.insert(current).1)
+    }
+
+    fn mapping_of(&self, person: &PersonId) -> Option<(String, usize)> {
+        let state = self.published.load();
+        let claims = Claims::parse(&state.person(person.as_str())?.claims)?;
+        let listing = state.listing(person, &claims);
+        let compiled = self.compiled();
+        let (issuer, mapping) = IssuerConfig::for_key(&compiled.owners.issuers, person.issuer(), &claims, listing.as_ref()).ok()??;
+        Some((issuer.name.clone(), issuer.mappings.element_offset(mapping)?))
+    }
+
+    fn token_mapping(&self, person: &PersonId) -> Option<u64> {
+        Some(self.published.load().person(person.as_str())?.token_mapping)
     }
 
     fn stores_people(&self) -> bool {

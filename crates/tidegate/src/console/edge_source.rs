@@ -8,11 +8,12 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tidegate_admin::read::{
-    Activity, BatchList, BudgetList, CapacityReport, ExperimentList, Explanation, FailedQuery, FailureList, FailureQuery, FileList, Health,
-    Owner, ReadSource, RegionProgress, RequestList, RequestQuery, UptimeQuery, UptimeReport, UptimeSlot, UsagePeriod, UsageQuery,
+    Activity, BatchList, BudgetList, CapacityReport, Consumer, CounterQuery, ExperimentList, Explanation, FailedQuery, FailureList,
+    FailureQuery, FileList, Health, ReadSource, RegionProgress, RequestList, RequestQuery, UptimeQuery, UptimeReport, UptimeSlot,
+    UsagePeriod, UsageQuery,
 };
 use tidegate_admin::{AdminError, InProcess, Result};
-use tidegate_console::{Catalog, ConsoleConfig, KeyAccess, KeyInfo, PersonInfo, PriceHistory, Resolution, SignIn, Source};
+use tidegate_console::{Budgets, Catalog, ConsoleConfig, KeyAccess, KeyInfo, PersonInfo, PriceHistory, Resolution, SignIn, Source};
 use tidegate_edge::auth::OwnerPolicy;
 use tidegate_edge::config::{EdgeConfig, KeyConfig, MeshConfig};
 use tidegate_edge::{Edge, EdgeSource};
@@ -43,6 +44,8 @@ struct Compiled {
     version: (u64, u64),
     catalog: Result<Arc<Catalog>>,
     keys: BTreeMap<String, (KeyInfo, OwnerPolicy)>,
+    /// By the id of the key.
+    budgets: HashMap<String, Budgets>,
     owners: Owners,
     by_digest: HashMap<[u8; 32], String>,
     digester: Digester,
@@ -100,6 +103,7 @@ impl StandaloneSource {
             owners: Owners::of(mesh),
             catalog: catalog_of(mesh, &self.countries).map(Arc::new),
             keys: mesh.keys.iter().map(entry).collect(),
+            budgets: mesh.keys.iter().map(|key| (key.name.clone(), Budgets::of(&key.limits, &key.rules))).collect(),
             by_digest: mesh.keys.iter().map(|key| (key.digest, key.name.clone())).collect(),
             digester: Digester::new(mesh.keys_pepper.as_ref()),
         }
@@ -139,6 +143,10 @@ impl Source for StandaloneSource {
     }
 
     /// Nothing says when totals in Redis change. So a range is read again the less often, the longer ago it ended.
+    fn usage_deleted_before<'a>(&'a self, query: &'a UsageQuery) -> BoxFuture<'a, Result<Option<u32>>> {
+        Box::pin(async move { Ok(self.edge.usage_deleted_before(query)?.map(|first| first.day().number())) })
+    }
+
     fn usage_versions<'a>(&'a self, query: &'a UsageQuery, ranges: Vec<Range<u32>>) -> BoxFuture<'a, Result<Vec<u64>>> {
         Box::pin(async move {
             let now_ms = self.clock.unix_millis();
@@ -179,8 +187,16 @@ impl Source for StandaloneSource {
         self.edge.failures(query)
     }
 
-    fn budgets(&self, owners: Vec<Owner>) -> BoxFuture<'_, Result<BudgetList>> {
-        self.edge.budgets(owners)
+    fn counters(&self, query: CounterQuery) -> BoxFuture<'_, Result<BudgetList>> {
+        Box::pin(self.edge.counters(query))
+    }
+
+    fn active_consumers(&self) -> BoxFuture<'_, Vec<Consumer>> {
+        Box::pin(async move { self.edge.active_consumers() })
+    }
+
+    fn budgets_of(&self, key: &KeyInfo) -> Budgets {
+        self.compiled().budgets.get(&key.id).cloned().unwrap_or_default()
     }
 
     fn limits_of(&self, keys: Vec<String>) -> BoxFuture<'_, Result<BudgetList>> {

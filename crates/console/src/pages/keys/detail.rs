@@ -48,7 +48,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
         true => ui::empty("The default policy", "This key can call every model that its team can."),
     };
     let own_limits = budgets::own::load(cx, vec![key.id.clone()]).await;
-    let used = KeyUse::load(cx, Some(&key.id)).await.map(|used| used.of(&key.id));
+    let used = KeyUse::load(cx, Some(&[&*key.id].into())).await.map(|used| used.of(&key.id));
     cx.respond(&key, None, || Page {
         title: key.name.clone(),
         note: "API key".into(),

@@ -17,8 +17,7 @@ use crate::context::{Context, Page};
 use crate::data::Slice;
 use crate::market::exact;
 use crate::pages::budgets;
-use crate::pages::key_use::KeyUse;
-use crate::pages::spenders::Spenders;
+use crate::pages::spenders;
 use crate::pages::statement::Month;
 use crate::ui::{self, format};
 
@@ -57,9 +56,8 @@ pub(super) async fn load(cx: &Context<'_>, id: &str) -> Result<Profile> {
     let catalog = cx.catalog()?;
     let mut usage_ids: BTreeSet<String> = super::usage_ids(&person, &catalog).into_iter().collect();
     // A token may have the subject of an earlier `subject_claim`.
-    let recent = KeyUse::load(cx, None).await.map(|used| used.0).unwrap_or_default();
-    let spenders = Spenders::load(cx, recent.keys().map(|key| &**key));
-    usage_ids.extend(recent.keys().filter(|key| spenders.person_id(key) == person.id).map(ToString::to_string));
+    let mut recent = cx.optional("Usage", spenders::recent_keys(cx, &catalog).await).unwrap_or_default();
+    usage_ids.extend(recent.remove(&person.id).iter().flatten().map(ToString::to_string));
     let month = Month::containing(cx.now_ms);
     let this_month = spend(cx, month, &usage_ids).await?;
     let last_month = spend(cx, month.before(), &usage_ids).await?;
@@ -83,12 +81,7 @@ pub(super) async fn load(cx: &Context<'_>, id: &str) -> Result<Profile> {
 async fn spend(cx: &Context<'_>, month: Month, usage_ids: &BTreeSet<String>) -> Result<Spend> {
     let mut spend = Spend::default();
     for key in usage_ids {
-        for group in month
-            .usage(cx, &Slice::days(&[Facet::Model, Facet::Workspace]).of_key(Some(key)))
-            .await?
-            .iter()
-            .flat_map(|groups| groups.iter())
-        {
+        for group in month.usage(cx, &Slice::days(&[Facet::Model, Facet::Workspace]).of_key(Some(key))).await?.iter() {
             spend.charged += group.totals.charged;
             spend.requests += group.totals.requests;
             *spend.by_model.entry(group.names[0].to_string()).or_default() += group.totals.charged;

@@ -8,16 +8,17 @@ use foldhash::HashMap;
 use maud::{Markup, html};
 use serde::Serialize;
 use tidegate_admin::Result;
-use tidegate_ledger::{Facet, Money, PROBES_KEY};
+use tidegate_ledger::{Facet, Money, PROBES_KEY, Row, UsageTotals};
 use tidegate_routing::{ObservedState, Preferences, RegionVerdict};
 
 use crate::catalog::Catalog;
 use crate::context::Context;
-use crate::data::{Group, Slice};
+use crate::data::Slice;
 use crate::market::{Market, alternatives};
 use crate::pages::experiments;
 use crate::pages::matrix::Present;
 use crate::pages::spenders::Spenders;
+use crate::tally::Tally;
 use crate::ui::{self, format};
 use crate::uptime::{self, Span};
 
@@ -46,18 +47,51 @@ pub(super) struct Saving {
 /// The saving, the present cost, and the ids of the keys.
 type Found = (Money, Money, BTreeSet<String>);
 
+/// What a key has sent to an endpoint, as far as prices depend on it.
+#[derive(Default)]
+struct Traffic {
+    cost: Money,
+    prompt_tokens: u64,
+    cached_tokens: u64,
+    cache_write_tokens: u64,
+    completion_tokens: u64,
+}
+
+impl Traffic {
+    fn add(&mut self, totals: &UsageTotals) {
+        self.cost += totals.cost;
+        self.prompt_tokens += totals.prompt_tokens;
+        self.cached_tokens += totals.cached_tokens;
+        self.cache_write_tokens += totals.cache_write_tokens;
+        self.completion_tokens += totals.completion_tokens;
+    }
+
+    fn totals(&self) -> UsageTotals {
+        let Self { cost, prompt_tokens, cached_tokens, cache_write_tokens, completion_tokens } = *self;
+        UsageTotals { cost, prompt_tokens, cached_tokens, cache_write_tokens, completion_tokens, ..UsageTotals::default() }
+    }
+}
+
 /// The largest savings of a window.
 pub(super) async fn load(cx: &Context<'_>, catalog: &Catalog, window: &Range<u32>, market: Market) -> Result<Vec<Saving>> {
     let slice = Slice::days(&[Facet::Endpoint, Facet::Region, Facet::Key]);
-    let used = cx.data.usage(&slice, std::slice::from_ref(window)).await?;
-    let mut groups: Vec<&Group> = used[0].iter().filter(|group| *group.names[2] != *PROBES_KEY).collect();
-    groups.sort_by_key(|group| std::cmp::Reverse(group.totals.cost));
+    let mut tally = Tally::<3, Traffic>::default();
+    let mut add = |Row { facets, totals, .. }: &Row| {
+        if *facets.key != *PROBES_KEY {
+            tally.entry([&facets.endpoint, &facets.region, &facets.key]).add(totals);
+        }
+    };
+    cx.data.scan(&slice, window, &mut add).await?;
+    let (texts, mut groups) = tally.finish();
+    groups.sort_unstable_by_key(|(_, traffic)| std::cmp::Reverse(traffic.cost));
     let health = cx.data.health()?;
     let history = cx.uptime(Span::DAY, catalog)?;
     let present = Present::of_viewer(&health);
     let mut policies: HashMap<&str, Option<Arc<Preferences>>> = HashMap::default();
     let mut found: BTreeMap<(&str, &str), Found> = BTreeMap::new();
-    for Group { names: [endpoint, region, key], totals } in groups.into_iter().take(MOST_GROUPS) {
+    for (ids, traffic) in groups.into_iter().take(MOST_GROUPS) {
+        let [endpoint, region, key] = texts.texts(ids);
+        let totals = &traffic.totals();
         let is_in_market = |model: &str| catalog.models.get(model).is_some_and(|model| model.market == market);
         let Some(offer) = catalog.offer(endpoint).filter(|offer| is_in_market(&offer.endpoint.model)) else { continue };
         let policy = policies.entry(key).or_insert_with(|| cx.data.key_access(key).map(|access| access.preferences));

@@ -3,7 +3,10 @@
 //! Each day, key, region, model, provider and set of tags has one row per line item. Fees, and charges without line items, have rows of their
 //! own, so `BilledCost` adds up to the statement.
 
-use std::collections::BTreeMap;
+mod day;
+
+use std::collections::BTreeSet;
+use std::ops::Range;
 
 use axum::response::Response;
 use serde_json::Value;
@@ -11,14 +14,14 @@ use tidegate_admin::read::Spender;
 use tidegate_admin::{AdminError, Result};
 use tidegate_ledger::{Facet, Facets, ItemName, Money, Period, Row, UnixMillis, UsageTotals, tags};
 
+use self::day::Day;
 use super::Month;
-use crate::context::{self, Context};
-use crate::csv;
+use crate::context::{Context, CsvFile};
+use crate::csv::{self, NAMES_AT_ONCE};
+use crate::data::Slice;
 use crate::market::author_of;
-use crate::pages::spenders::Spenders;
+use crate::pages::spenders;
 use crate::ui::format;
-
-const BY: [Facet; 7] = [Facet::Organisation, Facet::Workspace, Facet::Key, Facet::Region, Facet::Model, Facet::Provider, Facet::Tags];
 
 /// What differs between the rows of one day and owner.
 #[derive(Debug, Default, PartialEq)]
@@ -48,39 +51,55 @@ struct Metered {
 }
 
 pub(crate) async fn download(cx: &Context<'_>) -> Result<Response> {
+    let cx = &cx.recorded();
     let month = Month::of(cx)?;
     let (name, days) = match cx.query.get("day") {
-        None => (month.to_string(), month.days().start..month.days().end.min(cx.today() + 1)),
+        None => (month.to_string(), month.days_so_far(cx)),
         Some(text) => {
             let day = UnixMillis::parse_date(text).ok_or_else(|| AdminError::bad_request("`day` is not a date such as `2026-11-30`."))?;
             (text.to_owned(), Period::day_of(day.0).number()..Period::day_of(day.0).number() + 1)
         }
     };
-    let mut file = csv::line(HEAD.into_iter().chain(["x_PersonId", "x_PersonName"]));
-    for day in days {
-        let rows = async |by: Vec<Facet>| cx.data.rows_of_day(day, by).await;
-        // Items first: what arrives between the two reads is then a charge without line items, and never a negative one.
-        let mut items = BTreeMap::<Facets, Vec<Row>>::new();
-        for row in rows([&BY[..], &[Facet::Item]].concat()).await?.into_iter().filter(|row| !row.facets.item.is_empty()) {
-            items.entry(Facets { item: Default::default(), ..row.facets.clone() }).or_default().push(row);
-        }
-        let totals = rows(BY.to_vec()).await?;
-        let names = cx.key_names(totals.iter().map(|row| row.facets.key.to_string()).collect()).await;
-        let people = Spenders::load(cx, totals.iter().map(|row| &*row.facets.key));
-        for Row { facets, totals, .. } in &totals {
-            let charges = charges(totals, items.get(facets).map_or(&[], Vec::as_slice));
-            let Spender { id, name } = people.of(&facets.key).cloned().unwrap_or_default();
-            let facets = Facets { key: people.shown_key(&facets.key).into(), ..facets.clone() };
-            let key_name = names.get(&*facets.key).map_or(&*facets.key, String::as_str);
-            file.extend(charges.iter().map(|charge| csv::line(row(day, &facets, key_name, charge).iter().chain([&id, &name]))));
-        }
-        if file.len() > MOST_BYTES {
-            return Err(AdminError::bad_request(
-                "The file would be larger than 256 MiB. Download one `day` at a time, or choose a smaller scope.",
-            ));
+    cx.note_deleted("Daily totals and line items", &Slice::days(&[Facet::Item]).day_by_day(), &days).await?;
+    let head = [&HEAD[..], &["x_PersonId", "x_PersonName"]].concat();
+    cx.stream_csv(&format!("focus-{name}"), &head, |cx, file| Box::pin(write(cx, file, days))).await
+}
+
+/// Only one day is in memory at a time.
+async fn write(cx: &Context<'_>, file: &mut CsvFile, days: Range<u32>) -> Result<()> {
+    for number in days {
+        let day = Day::load(cx, number).await?;
+        let times = Times::of(number);
+        let mut groups = day.groups();
+        loop {
+            let some: Vec<(Row, Vec<Row>)> = groups.by_ref().take(NAMES_AT_ONCE).collect();
+            if some.is_empty() {
+                break;
+            }
+            let keys: BTreeSet<String> = some.iter().map(|(row, _)| row.facets.key.to_string()).collect();
+            let names = cx.data.key_names(keys).await?;
+            for (Row { mut facets, totals, .. }, items) in some {
+                let person = cx.data.spender(&facets.key);
+                facets.key = spenders::shown_key(cx, &facets.key, person.as_ref()).into();
+                let key_name = names.get(&*facets.key).map_or(&*facets.key, String::as_str);
+                let Spender { id, name } = person.unwrap_or_default();
+                for charge in charges(&totals, &items) {
+                    file.write(csv::line(row(&times, &facets, key_name, &charge).iter().chain([&id, &name]))).await;
+                }
+            }
         }
     }
-    Ok(context::download(&format!("focus-{name}"), file))
+    Ok(())
+}
+
+/// The start and the end of a day's billing period, and of the day.
+struct Times([String; 4]);
+
+impl Times {
+    fn of(day: u32) -> Self {
+        let month = Month::containing(Period::Day(day).begins_ms()).days();
+        Self([month.start, month.end, day, day + 1].map(|day| format::utc(Period::Day(day).begins_ms(), "%Y-%m-%dT%H:%M:%SZ")))
+    }
 }
 
 fn charges(totals: &UsageTotals, items: &[Row]) -> Vec<Charge> {
@@ -185,12 +204,11 @@ const HEAD: [&str; 37] = [
 ];
 
 /// In the order of [`HEAD`]. An empty field is null.
-fn row(day: u32, facets: &Facets, key_name: &str, charge: &Charge) -> [String; 37] {
-    let time = |day: u32| format::utc(Period::Day(day).begins_ms(), "%Y-%m-%dT%H:%M:%SZ");
+fn row(times: &Times, facets: &Facets, key_name: &str, charge: &Charge) -> [String; 37] {
+    let [month_start, month_end, day_start, day_end] = times.0.clone();
     let or_none = |name: &str| if name.is_empty() { "(none)" } else { name }.to_owned();
     let metered = |text: &dyn Fn(&Metered) -> String| charge.metered.as_ref().map(text).unwrap_or_default();
     let sku = |one: &Metered| format!("{}:{}:{}", facets.provider, facets.model, one.item);
-    let month = Month::containing(Period::Day(day).begins_ms()).days();
     let tags: Value = tags::pairs(&facets.tags).collect();
     [
         charge.billed.to_string(),
@@ -202,10 +220,10 @@ fn row(day: u32, facets: &Facets, key_name: &str, charge: &Charge) -> [String; 3
         or_none(&facets.organisation),
         facets.workspace.to_string(),
         facets.workspace.to_string(),
-        time(month.start),
-        time(month.end),
-        time(day),
-        time(day + 1),
+        month_start,
+        month_end,
+        day_start,
+        day_end,
         charge.category.to_owned(),
         String::new(),
         "Usage-Based".to_owned(),
@@ -234,10 +252,10 @@ fn row(day: u32, facets: &Facets, key_name: &str, charge: &Charge) -> [String; 3
     ]
 }
 
-const MOST_BYTES: usize = 256 << 20;
-
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use super::*;
 
     fn usd(text: &str) -> Money {
@@ -266,7 +284,7 @@ mod tests {
         let facets = Facets { tags: "team=a;feature=b".into(), ..Facets::default() };
         let tokens = item("prompt_tokens@2000000", 1_500, "0.003", "0");
         let fields: BTreeMap<_, _> =
-            HEAD.into_iter().zip(row(20_058, &facets, "", &charges(&UsageTotals::default(), &[tokens])[0])).collect();
+            HEAD.into_iter().zip(row(&Times::of(20_058), &facets, "", &charges(&UsageTotals::default(), &[tokens])[0])).collect();
         let names = ["ConsumedQuantity", "PricingQuantity", "PricingUnit", "ListUnitPrice", "ListCost", "BillingPeriodEnd", "Tags"];
         let expected = ["1500", "0.0015", "1000000 Tokens", "2", "0.003", "2025-01-01T00:00:00Z", r#"{"team":"a","feature":"b"}"#];
         assert_eq!(names.map(|name| &*fields[name]), expected);

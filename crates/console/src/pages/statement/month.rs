@@ -45,21 +45,22 @@ impl Month {
         self.0.format("%B %Y").to_string()
     }
 
-    /// A field that chooses among it and the last 13.
+    /// A field that chooses among the months from a year before it on, so that each choice of the oldest reaches a year further back.
     pub(in crate::pages) fn select(self, cx: &Context<'_>) -> Markup {
-        let mut months: Vec<Self> =
-            std::iter::successors(Some(Self::containing(cx.now_ms)), |month| Some(month.before())).take(13).collect();
-        months.extend(Some(self).filter(|month| !months.contains(month)));
+        let oldest = self.0 - Months::new(12);
+        let months = std::iter::successors(Some(Self::containing(cx.now_ms)), |month| Some(month.before()));
+        let months = months.take_while(|month| month.0 >= oldest);
         html! { select.set name="month" aria-label="Month" data-submits { @for one in months { option value=(one) selected[one == self] { (one.label()) } } } }
     }
 
-    /// Today is read apart, so that the days before it stay cached.
-    pub(in crate::pages) async fn usage(self, cx: &Context<'_>, slice: &Slice) -> Result<Vec<Groups>> {
+    /// Its days up to and including today. They are read as one range, which has stored sums that are kept for ever.
+    pub(in crate::pages) fn days_so_far(self, cx: &Context<'_>) -> Range<u32> {
         let Range { start, end } = self.days();
-        let today = cx.today();
-        let mut ranges = vec![start..today.min(end), today..end.min(today + 1)];
-        ranges.retain(|range| !range.is_empty());
-        cx.data.usage(slice, &ranges).await
+        start..end.min(cx.today() + 1)
+    }
+
+    pub(in crate::pages) async fn usage(self, cx: &Context<'_>, slice: &Slice) -> Result<Groups> {
+        Ok(cx.data.usage(slice, &[self.days_so_far(cx)]).await?.pop().unwrap_or_default())
     }
 }
 

@@ -24,6 +24,7 @@ pub struct CreditEntries {
     entries: OrdMap<(Arc<str>, u64), Arc<CreditEntry>>,
     /// Top-ups, by organization and the caller's ID.
     by_id: OrdMap<(Arc<str>, Box<str>), Arc<CreditEntry>>,
+    last_index: u64,
 }
 
 impl CreditEntries {
@@ -36,6 +37,11 @@ impl CreditEntries {
     /// The top-up with the caller's `id`.
     pub fn get(&self, organisation: &str, id: &str) -> Option<&CreditEntry> {
         self.by_id.get(&(Arc::from(organisation), Box::from(id))).map(|entry| &**entry)
+    }
+
+    /// The log index of the newest entry; 0 without any.
+    pub fn last_index(&self) -> u64 {
+        self.last_index
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -55,6 +61,7 @@ impl CreditEntries {
     fn push(&mut self, entry: CreditEntry) {
         let organisation = Arc::<str>::from(&*entry.organisation);
         let entry = Arc::new(entry);
+        self.last_index = self.last_index.max(entry.index);
         if !entry.id.is_empty() {
             self.by_id.insert((Arc::clone(&organisation), Box::from(&*entry.id)), Arc::clone(&entry));
         }

@@ -190,7 +190,7 @@ pub(super) fn erase(draft: &mut Draft<'_>, asked: &ErasePerson) -> Result<(), Re
             super::directory::drop_if_inactive(draft, &listing.user);
         }
         let claims = Claims::parse(&person.claims).map(|claims| claims.withheld().to_stored().into()).unwrap_or_default();
-        put(draft, id, &Person { name: String::new(), claims, erased: true, ..person })?;
+        put(draft, id, &Person { name: String::new(), claims, erased: true, token_mapping: 0, ..person })?;
         draft.state.refresh_tokens.remove(id);
     }
     for public_id in &asked.keys {

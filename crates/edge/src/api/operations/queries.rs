@@ -26,6 +26,8 @@ pub(super) async fn run(json: &[u8], source: &EdgeSource) -> Vec<u8> {
         Ok(EdgeQuery::Discovered) => encode(Ok(discovered(&source.shared.state.load()))),
         Ok(EdgeQuery::Failed(query)) => encode(Ok(source.failed_requests(query))),
         Ok(EdgeQuery::Limits(keys)) => encode(source.limits_of(keys).await),
+        Ok(EdgeQuery::Counters(query)) => encode(source.counters(query).await),
+        Ok(EdgeQuery::ActiveConsumers) => encode(Ok(source.active_consumers())),
         Ok(EdgeQuery::LastUsed(keys)) => encode(Ok(source.last_used(&keys))),
         Ok(EdgeQuery::Capacity) => encode(Ok(source.capacity().await)),
         Ok(EdgeQuery::Batches) => encode(Box::pin(source.batches()).await),
