@@ -126,7 +126,10 @@ test("a restart forgets nobody, nor which mapping they have", async () => {
   await waitFor("their tokens are stored", () => Object.keys(SPENT).every((login) => command("people", "list").includes(login)));
   await server.stop();
   server = await startServer();
-  await waitFor("the edge has connected", async () => (await (await page.request.get(url("/budgets?format=json"))).json()).missing.length === 0);
+  await waitFor(
+    "the edge has connected",
+    async () => (await (await page.request.get(url("/budgets?format=json"))).json()).missing.length === 0,
+  );
   assertAllAreListed(await usersOfBudgets());
 
   const { people } = await json(page, url("/people"));

@@ -85,9 +85,10 @@ pub(super) fn table(cx: &Context<'_>, limits: &[Vec<Row>]) -> Markup {
         tbody {
             @for places in limits {
                 @let row = &places[0];
+                @let is_mapping = matches!(row.owner, SetOn::Mapping(_));
                 @let used = if row.per_user { row.users.first().map(|user| user.used_micro_usd) } else { Some(row.used_micro_usd) };
                 tr {
-                    th.wrap { @if let Some(link) = edit_link(cx, &row.owner) { a href=(link) { (row.name) } } @else { (row.name) } small { (row.owner.kind()) } }
+                    th.wrap[is_mapping].slim[is_mapping] { @if let Some(link) = edit_link(cx, &row.owner) { a href=(link) { (row.name) } } @else { (row.name) } small { (row.owner.kind()) } }
                     td { (row.period) (scope(cx, places)) }
                     td.wide-cell { (meters(cx, places)) }
                     td { (forecast(row)) }
