@@ -41,7 +41,8 @@ pub use models::{Model, ModelEndpoint, ModelList};
 pub use quality::{ExperimentList, FindingRow, QualityTable, ValidRow};
 pub use regions::{RegionFault, RegionRow, RegionState};
 pub use requests::{
-    Explanation, FailedQuery, RequestError, RequestId, RequestKind, RequestList, RequestOutcome, RequestQuery, RequestSummary,
+    AttemptTimes, Explanation, RequestError, RequestId, RequestKind, RequestList, RequestOutcome, RequestQuery, RequestSort,
+    RequestSummary, SortOrder, SortValue,
 };
 pub use tidegate_uptime::{ReportedIncident, ReportedInterval, ReportedProvider, UptimeSlot};
 pub use uptime::{UptimeQuery, UptimeReport};
@@ -66,7 +67,7 @@ pub trait ReadSource: Clone + Send + Sync + 'static {
 
     /// Usage totals.
     fn usage(&self, query: UsageQuery) -> BoxFuture<'_, Result<UsageReport>>;
-    /// Recent requests, newest first.
+    /// A page of the list of requests.
     fn requests(&self, query: RequestQuery) -> BoxFuture<'_, Result<RequestList>>;
     /// The routing decision of one request.
     fn explain<'a>(&'a self, id: &'a str) -> BoxFuture<'a, Result<Explanation>>;
@@ -86,12 +87,12 @@ pub trait ReadSource: Clone + Send + Sync + 'static {
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum EdgeQuery {
-    /// See [`ReadSource::requests`].
-    Requests(Box<RequestQuery>),
+    /// Sends the edge's newest requests to the list now. The result is null, once a control node has them.
+    SendRequests,
     /// See [`ReadSource::explain`]. Only what the edge has in memory.
     Explain(String),
-    /// The result is the [`Explanation`] of the request with this id from the edge's journal, or null.
-    Journal(String),
+    /// The result is what policies did to the request with this id, as in [`Explanation::policies`].
+    Notes(String),
     /// See [`ReadSource::failures`].
     Failures(FailureQuery),
     /// See [`ReadSource::budgets`].
@@ -100,8 +101,6 @@ pub enum EdgeQuery {
     Settings,
     /// The result is a list of [`DiscoveredEndpoint`].
     Discovered,
-    /// The result is a list of [`Explanation`], with only what may be stored away from the edge.
-    Failed(FailedQuery),
     /// The result is a [`BudgetList`] of every limit that applies to the API keys with these ids.
     Limits(Vec<String>),
     /// The result is a [`BudgetList`].
@@ -134,7 +133,7 @@ pub fn routes<S: ReadSource>() -> Routes<S> {
         .get("/models", models::<S>, Read.to("listModels", "The configured models, with their endpoints and prices"))
         .get("/experiments", experiments::<S>, Read.to("getExperimentReports", "What splits and shadow traffic have shown so far"))
         .get("/usage", usage::<S>, Read.to("getUsage", "Usage totals: of the mesh on a control node, of its region on an edge"))
-        .get("/requests", requests::<S>, Read.to("listRequests", "Recent requests, rejected ones too, newest first"))
+        .get("/requests", requests::<S>, Read.to("listRequests", "The requests of the last 7 days, failed and rejected ones too"))
         .get("/requests/{id}/explain", explain::<S>, Read.to("explainRequest", "How a request was routed"))
         .get("/failures", failures::<S>, Read.to("listFailures", "Requests that failed in the last hour, by cause"))
         .get("/budgets", budgets::<S>, Read.to("getBudgets", "The spend limits of an owner, and what is used of them"))

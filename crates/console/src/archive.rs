@@ -9,7 +9,7 @@ use bytes::Bytes;
 use http::{Request, StatusCode};
 use secrecy::ExposeSecret;
 use serde::Deserialize;
-use tidegate_admin::read::{RequestKind, RequestList, RequestOutcome, RequestQuery, RequestSummary};
+use tidegate_admin::read::{RequestKind, RequestList, RequestOutcome, RequestQuery, RequestSort, RequestSummary, SortOrder};
 use tidegate_admin::{AdminError, Result};
 use tidegate_ledger::{Money, RESPONSE_CACHE};
 use tidegate_runtime::http_client::HttpClient;
@@ -62,7 +62,11 @@ impl Archive {
 
     /// The requests that arrived within `time`, in Unix milliseconds.
     pub(crate) async fn list(&self, query: &RequestQuery, time: Range<u64>) -> Result<RequestList> {
+        if query.sort != RequestSort::Time || query.order != SortOrder::Desc || query.min_duration_ms.is_some() {
+            return Err(AdminError::bad_request("The archive lists the newest first, and has no filter by duration. Clear those fields."));
+        }
         let mut conditions = Conditions::default();
+        conditions.add("client_address = {address:String}", "address", query.client_address);
         conditions.add("created_ms >= {from:Int64}", "from", Some(time.start));
         conditions.add("created_ms < {until:Int64}", "until", Some(time.end));
         conditions.add("id < {cursor:String}", "cursor", query.cursor.as_ref());
@@ -169,6 +173,7 @@ impl From<Line> for Archived {
         let number = |at: usize| line.numbers[at].as_deref().and_then(|text| text.parse::<u64>().ok());
         let api = if line.model.starts_with("mcp/") { "mcp" } else { "" };
         let request = RequestSummary {
+            duration_ms: None,
             kind: line.api_type.as_deref().filter(|api_type| !api_type.is_empty()).map(|api_type| RequestKind::of(api, api_type)),
             user: given(RequestSummary::shortened(&line.user)),
             cached: line.provider == RESPONSE_CACHE,

@@ -11,7 +11,7 @@
 //! | `access`, `session`, `oidc`, `people` | roles and scopes; sealed cookies; OpenID Connect; what is stored of a sign-in |
 //! | `reader`, `data`, `latest` | what a viewer may read in a scope, which is all that pages get; the source, with caches and the demo history |
 //! | `tally` | sums by names, compact enough for every key and end user |
-//! | `failure_log`, `archive` | failed requests of the last week on this node's disk; all requests in ClickHouse |
+//! | `failure_log`, `archive` | detours of the last week on this node's disk; all requests in ClickHouse |
 //! | `form` | the fields of a form from a resource's schema, and the resource from a submitted form |
 //! | `market`, `uptime` | pure figures: rankings, the price index, alternatives; uptime bars and incidents |
 //! | `ui` | charts, number formats and other components |

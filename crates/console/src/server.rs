@@ -104,11 +104,11 @@ impl Console {
         self.address
     }
 
-    /// Stores the newest failed requests. Call it before an edge of this process stops, because it has them only in memory.
+    /// Stores the newest detours. Call it before an edge of this process stops, because it has them only in memory.
     pub async fn store_failures(&self) {
         let Some(log) = &self.app.failure_log else { return };
         if let Ok(Err(error)) = tokio::time::timeout(Duration::from_secs(1), failure_log::catch_up(&self.app, log)).await {
-            tracing::warn!(%error, "cannot store failed requests");
+            tracing::warn!(%error, "cannot store the detours of requests");
         }
     }
 

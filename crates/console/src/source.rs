@@ -11,8 +11,8 @@ use futures_util::stream::{self, BoxStream};
 use serde::{Serialize, Serializer};
 use serde_json::Value;
 use tidegate_admin::read::{
-    Activity, BatchList, BudgetList, CapacityReport, Consumer, CounterQuery, ExperimentList, Explanation, FailedQuery, FailureList,
-    FailureQuery, FileList, Health, RegionProgress, RequestList, RequestQuery, Spender, UptimeQuery, UptimeReport, UptimeSlot, UsageQuery,
+    Activity, BatchList, BudgetList, CapacityReport, Consumer, CounterQuery, ExperimentList, Explanation, FailureList, FailureQuery,
+    FileList, Health, RegionProgress, RequestList, RequestQuery, Spender, UptimeQuery, UptimeReport, UptimeSlot, UsageQuery,
 };
 use tidegate_admin::{InProcess, Result};
 use tidegate_identity::{Claims, PersonId};
@@ -96,8 +96,6 @@ pub trait Source: Send + Sync + 'static {
     fn files(&self) -> BoxFuture<'_, Result<FileList>>;
     /// What guardrails, classes and MCP servers have done since the edges started.
     fn activity(&self) -> BoxFuture<'_, Activity>;
-    /// The newest failed requests of the edges that respond, with only what may be stored.
-    fn failed_requests(&self, query: FailedQuery) -> BoxFuture<'_, Vec<Explanation>>;
     /// A directory of this process that survives its restarts.
     fn directory(&self) -> Option<&Path>;
 

@@ -30,6 +30,7 @@ mod read;
 mod recovery;
 mod regions;
 mod request;
+mod requests;
 mod resources;
 mod rollouts;
 mod routes;
@@ -74,6 +75,7 @@ use crate::log::proposer::{Proposer, SubmitError};
 use crate::log::published::Published;
 use crate::log::relay::Peers;
 use crate::log::state::State;
+use crate::requests::MeshRequests;
 use crate::sync::edges::Edges;
 use crate::usage::MeshUsage;
 
@@ -100,6 +102,8 @@ pub struct AdminParts {
     pub fleet: Arc<OnceLock<FleetService>>,
     /// The usage totals of the mesh; `None` on a node without a disk.
     pub usage: Option<MeshUsage>,
+    /// The list of single requests.
+    pub requests: MeshRequests,
     /// Who may do what.
     pub access: Access,
     /// Rules of declared things.

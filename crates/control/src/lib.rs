@@ -12,6 +12,7 @@ pub mod health;
 pub mod log;
 pub mod migrate;
 pub mod node;
+pub mod requests;
 pub mod sync;
 pub mod usage;
 

@@ -50,6 +50,7 @@ use crate::log::proposer::Proposer;
 use crate::log::published::Published;
 use crate::log::relay::Peers;
 use crate::migrate::{self, Migrator};
+use crate::requests::MeshRequests;
 use crate::sync::edges::Edges;
 use crate::sync::publisher::Followers;
 use crate::usage::shares::{ShareParts, ShareService};
@@ -198,6 +199,9 @@ impl Node {
         };
         let usage = MeshUsage::new(usage, &registry)?;
         usage.start(&tasks);
+        let directory = Some(config.consensus.directory.clone());
+        let requests = MeshRequests::new(directory, config.requests_bytes, agreement.clone(), Arc::clone(&peers), clock);
+        tasks.spawn("requests-upkeep", requests.clone().maintain_until(tasks.shutdown().clone()));
 
         let shares = ShareParts {
             proposer: proposer.clone(),
@@ -215,6 +219,7 @@ impl Node {
 
         let api = Admin::new(AdminParts {
             usage: Some(usage.clone()),
+            requests: requests.clone(),
             proposer: proposer.clone(),
             published: published.clone(),
             peers: Arc::clone(&peers),
@@ -259,6 +264,7 @@ impl Node {
             sync: SyncServer::from_arc(Arc::clone(&sync_service)),
             shares: shares.grpc(),
             usage: usage.grpc(),
+            requests: requests.grpc(),
             fleet: Arc::clone(&fleet),
         };
         // On the runtime of consensus: what is served there is light, and heartbeats must not wait for edges or operators.
@@ -267,7 +273,7 @@ impl Node {
             "raft-listener",
             mount::serve(Services::Nodes(Box::new(mounted)), raft.accept, tasks.shutdown().clone()),
         );
-        let for_edges = ForEdges { sync: SyncServer::from_arc(sync_service), usage: usage.grpc() };
+        let for_edges = ForEdges { sync: SyncServer::from_arc(sync_service), usage: usage.grpc(), requests: requests.grpc() };
         tasks.spawn("sync-listener", mount::serve(Services::Edges(for_edges), sync.accept, tasks.shutdown().clone()));
 
         let migrator = Migrator { standing: Arc::clone(&standing), admin: api.clone(), edges: edges.clone(), read_limits };

@@ -31,6 +31,7 @@ pub use backup::BackupOrigin;
 pub(crate) use backup::{Backup, StagedRestore, WriteBackup};
 pub use node::{MeshUsage, UsageConfig, UsageError, UsageParts};
 pub(crate) use progress::regions;
+pub(crate) use service::admit;
 pub use store::SERVER_EDGE;
 pub(crate) use store::Store;
 

@@ -51,6 +51,12 @@ pub fn free_bytes(directory: &Path) -> io::Result<u64> {
     Ok(stat.f_bavail.saturating_mul(stat.f_frsize))
 }
 
+/// Whether less than a twentieth of a directory's file system is free, and less than 1 GiB. What is not essential should then not grow.
+pub fn is_nearly_full(directory: &Path) -> io::Result<bool> {
+    let stat = rustix::fs::statvfs(directory)?;
+    Ok(stat.f_bavail < stat.f_blocks / 20 && stat.f_bavail.saturating_mul(stat.f_frsize) < 1 << 30)
+}
+
 /// The next content of a file, for content that is written in parts. Dropping it leaves the file as it was.
 #[derive(Debug)]
 pub struct Replacement {

@@ -89,7 +89,7 @@ impl RequestContext {
             request_bytes: 0,
             is_internal: false,
             is_recorded: false,
-            retention: Retention::Anywhere,
+            retention: Retention::OnThisEdge,
             unpriced_name: None,
             route_price: None,
         }
@@ -116,8 +116,7 @@ impl RequestContext {
 /// Where a provider's error message about a request may be kept. It can quote the prompt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Retention {
-    Anywhere,
-    /// Only in memory: the request's content is not stored, or it is bound to a region and control nodes may be in another.
+    /// In memory.
     OnThisEdge,
     /// Zero data retention.
     Nowhere,
@@ -126,11 +125,7 @@ pub(crate) enum Retention {
 impl Retention {
     #[inline]
     pub(crate) fn of(preferences: &Preferences) -> Self {
-        match (preferences.zdr, preferences.data_regions.is_empty()) {
-            (true, _) => Self::Nowhere,
-            (false, false) => Self::OnThisEdge,
-            (false, true) => Self::Anywhere,
-        }
+        if preferences.zdr { Self::Nowhere } else { Self::OnThisEdge }
     }
 }
 

@@ -35,9 +35,10 @@ use crate::records::errors::Errors;
 use crate::records::failovers::Detours;
 use crate::records::failures::Failures;
 use crate::records::generations::Generations;
+use crate::records::list::List;
 use crate::records::missing_models::Missed;
 use crate::records::notes::Notes;
-use crate::records::rejections::Rejections;
+use crate::records::remarks::PendingRemarks;
 use crate::records::tools::Tools;
 use crate::records::traffic::Traffic;
 use crate::spend::ledger::Ledger;
@@ -130,7 +131,8 @@ pub(crate) struct Spend {
 /// What requests leave behind for the operations port, the console and the logs.
 pub(crate) struct Records {
     pub(crate) generations: Arc<Generations>,
-    pub(crate) rejections: Rejections,
+    pub(crate) list: List,
+    pub(crate) remarks: PendingRemarks,
     pub(crate) failures: Failures,
     pub(crate) errors: Errors,
     pub(crate) detours: Detours,

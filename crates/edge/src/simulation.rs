@@ -39,9 +39,9 @@ use crate::records::access_log::AccessLog;
 use crate::records::content::ContentSink;
 use crate::records::failures::Failures;
 use crate::records::generations::Generations;
+use crate::records::list::List;
 use crate::records::missing_models::Missed;
 use crate::records::notes::Notes;
-use crate::records::rejections::Rejections;
 use crate::shared::{ClientAccess, ControlLinkState, HealthState, Load, Records, Shared, Spend};
 use crate::spend::ledger::Ledger;
 use crate::spend::quota::{self, QuotaMetrics, Quotas};
@@ -214,7 +214,8 @@ fn shared(config: EdgeConfig, key_grace: Duration, clock: Clock) -> Arc<Shared> 
             content: ContentSink::open(None, 1, metrics.content_dropped.clone()).expect("nothing is stored"),
             access_log: AccessLog::open(&config.access_log, metrics.access_log_dropped.clone()).expect("no access log"),
             generations,
-            rejections: Rejections::default(),
+            list: List::own(&config.ledger),
+            remarks: Default::default(),
             errors: Default::default(),
             detours: Default::default(),
             traffic: Default::default(),

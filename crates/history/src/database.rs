@@ -72,6 +72,14 @@ impl Database {
         Ok(done)
     }
 
+    /// The same as [`Database::read`], on a connection of its own. It fails with [`io::ErrorKind::TimedOut`] after `limit`.
+    pub fn read_within<T>(&self, limit: Duration, work: impl FnOnce(&Connection) -> Result<T>) -> Result<T> {
+        let deadline = std::time::Instant::now() + limit;
+        let mut reader = self.connect()?;
+        reader.progress_handler(1_000, Some(move || std::time::Instant::now() > deadline))?;
+        work(&*reader.transaction()?)
+    }
+
     /// Empties the write-ahead log, which has copies of what was deleted. False if a reader still needs it.
     pub fn purge(&self, writer: &Connection) -> Result<bool> {
         writer.busy_timeout(PURGE_TIMEOUT)?;

@@ -57,6 +57,17 @@ pub struct Record<'a> {
     pub external_user: Option<&'a str>,
     pub preset_id: Option<&'a str>,
     pub attempts: SmallVec<Attempt<'a>, 2>,
+    /// `None` for most requests.
+    pub remarks: Option<&'a Remarks>,
+}
+
+/// What only the records of failed requests, and of those with findings of guardrails, have.
+#[derive(Debug, Default)]
+#[expect(missing_docs, reason = "they are the fields of the message, which the schema describes")]
+pub struct Remarks {
+    pub failure_cause: &'static str,
+    pub guardrail_actions: Vec<&'static str>,
+    pub error_message: String,
 }
 
 /// One of its attempts.
@@ -71,6 +82,8 @@ pub struct Attempt<'a> {
     pub latency_us: u64,
     pub upstream_id: Option<&'a str>,
     pub is_byok: bool,
+    pub sent_us: u64,
+    pub duration_us: u64,
 }
 
 /// Appends the bytes of a `JournalEntry` that says that a request has begun.
@@ -153,7 +166,19 @@ pub fn ended(record: &Record<'_>, reservation: &[u8], attempt_reservation: &[u8]
             Some(IpAddr::V6(address)) => some_bytes(out, 46, &address.octets()),
             None => {}
         }
+        if let Some(remarks) = record.remarks {
+            remarks_of(out, remarks);
+        }
     });
+}
+
+#[cold]
+fn remarks_of(out: &mut Vec<u8>, remarks: &Remarks) {
+    text(out, 47, remarks.failure_cause);
+    for action in &remarks.guardrail_actions {
+        text(out, 48, action);
+    }
+    text(out, 50, &remarks.error_message);
 }
 
 fn line_item(out: &mut Vec<u8>, item: &LineItem) {
@@ -176,6 +201,8 @@ fn attempt(out: &mut Vec<u8>, attempt: &Attempt<'_>) {
     number(out, 7, attempt.latency_us);
     some_text(out, 9, attempt.upstream_id);
     flag(out, 10, attempt.is_byok);
+    number(out, 11, attempt.sent_us);
+    number(out, 12, attempt.duration_us);
 }
 
 fn usage(out: &mut Vec<u8>, usage: &Usage) {

@@ -16,7 +16,6 @@ pub mod disk;
 pub mod entry;
 pub mod files;
 pub mod frame;
-pub mod lookup;
 pub mod metrics;
 pub mod objects;
 pub mod progress;

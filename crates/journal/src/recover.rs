@@ -109,6 +109,7 @@ impl Recovered {
                     reading.holding.entry(held.id.clone()).or_default().push(held);
                 }
             }
+            Entry::Rejected(_) => {}
             Entry::Ended(record) => {
                 reading.open.remove(&record.id);
                 reading.holding.remove(&record.id);

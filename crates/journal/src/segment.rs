@@ -173,7 +173,8 @@ impl SegmentReader {
     }
 }
 
-pub(crate) fn decode(payload: &[u8]) -> Option<Entry> {
+/// The entry in the payload of a frame; `None` for one of a newer version.
+pub fn decode(payload: &[u8]) -> Option<Entry> {
     JournalEntry::decode(payload).ok()?.entry
 }
 

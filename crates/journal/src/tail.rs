@@ -7,13 +7,15 @@ use std::sync::Arc;
 use tidegate_proto::v1::GenerationRecord;
 use tidegate_proto::v1::journal_entry::Entry;
 
+use crate::frame::Frame;
 use crate::progress::Progress;
-use crate::segment::{self, Item, Position, SegmentReader};
+use crate::segment::{self, Position, SegmentReader};
 
 /// A reader of records.
 pub struct Tail {
     directory: PathBuf,
-    name: &'static str,
+    /// `None` for a reader that keeps no segment from being deleted.
+    name: Option<&'static str>,
     progress: Arc<Progress>,
     reader: Option<SegmentReader>,
     at: Position,
@@ -34,33 +36,52 @@ impl Tail {
     /// Reads on from `from`; a position before the first segment means everything that is still there.
     pub fn new(directory: PathBuf, name: &'static str, from: Position, progress: Arc<Progress>) -> Self {
         progress.reader_at(name, from.segment);
-        Self { directory, name, progress, reader: None, at: from, missed: 0 }
+        Self { name: Some(name), ..Self::passive(directory, from, progress) }
+    }
+
+    /// The same for a reader that the journal does not wait for.
+    pub fn passive(directory: PathBuf, from: Position, progress: Arc<Progress>) -> Self {
+        Self { directory, name: None, progress, reader: None, at: from, missed: 0 }
+    }
+
+    /// Everything up to here was read.
+    pub fn position(&self) -> Position {
+        self.at
     }
 
     /// The next record, if it is written already.
     pub fn next_record(&mut self) -> io::Result<Tailed> {
+        while let Some(payload) = self.next_payload()? {
+            if let Some(Entry::Ended(record)) = segment::decode(&payload) {
+                return Ok(Tailed::Record(Box::new(record), self.at));
+            }
+        }
+        Ok(Tailed::Nothing)
+    }
+
+    /// The next entry of any kind, not yet decoded.
+    pub fn next_payload(&mut self) -> io::Result<Option<Vec<u8>>> {
         loop {
             let written = self.progress.written();
             if self.reader.is_none() && !self.open(written)? {
-                return Ok(Tailed::Nothing);
+                return Ok(None);
             }
-            let Some(reader) = &mut self.reader else { return Ok(Tailed::Nothing) };
+            let Some(reader) = &mut self.reader else { return Ok(None) };
             if reader.position.segment >= written.segment && reader.position.offset >= written.offset {
-                return Ok(Tailed::Nothing);
+                return Ok(None);
             }
-            let item = reader.read_next()?;
+            let frame = reader.read_frame()?;
             self.at = reader.position;
-            match item {
-                Item::Entry(Entry::Ended(record)) => return Ok(Tailed::Record(Box::new(record), self.at)),
-                Item::Entry(_) | Item::Foreign => {}
+            match frame {
+                Frame::Whole { payload, .. } => return Ok(Some(payload)),
                 // The rest of a finished segment is skipped, even when it is damaged: the start has reported that.
-                Item::End | Item::Torn if self.at.segment < written.segment => {
+                Frame::End | Frame::Torn if self.at.segment < written.segment => {
                     self.at = Position { segment: self.at.segment + 1, offset: 0 };
                     self.reader = None;
                 }
-                Item::End | Item::Torn => {
+                Frame::End | Frame::Torn => {
                     // The newest segment is read only up to what is known to be whole, so this happens only when the file was changed.
-                    return Ok(Tailed::Nothing);
+                    return Ok(None);
                 }
             }
         }
@@ -68,7 +89,9 @@ impl Tail {
 
     /// Notes that this reader needs nothing before this position any more.
     pub fn done_until(&self, position: Position) {
-        self.progress.reader_at(self.name, position.segment);
+        if let Some(name) = self.name {
+            self.progress.reader_at(name, position.segment);
+        }
     }
 
     /// Opens the segment to read, or the oldest one that is left after it.

@@ -192,11 +192,13 @@ impl From<&Generation> for v1::GenerationRecord {
                 Some(IpAddr::V6(address)) => address.octets().to_vec().into(),
                 None => Default::default(),
             },
+            ..Self::default()
         }
     }
 }
 
-fn address_of(bytes: &[u8]) -> Option<IpAddr> {
+/// The address in the field `client_address` of a record.
+pub fn address_of(bytes: &[u8]) -> Option<IpAddr> {
     <[u8; 4]>::try_from(bytes).map(IpAddr::from).or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from)).ok()
 }
 
@@ -275,6 +277,7 @@ impl From<&AttemptRecord> for v1::AttemptRecord {
             service_tier: attempt.service_tier.clone(),
             upstream_id: attempt.upstream_id.clone(),
             own_key: attempt.is_byok,
+            ..Self::default()
         }
     }
 }

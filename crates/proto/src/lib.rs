@@ -24,7 +24,7 @@ mod usage;
 
 pub use feature_level::{FeatureLevel, MIGRATE_HELP, OLDEST_VERSION, is_too_old};
 pub use health::{observed_state, region_verdict, state_beside, state_reason};
-pub use ledger::{BorrowedRow, RecordError, RowList, add_totals, totals_in, write_totals};
+pub use ledger::{BorrowedRow, RecordError, RowList, add_totals, address_of, totals_in, write_totals};
 pub use overrides::OVERRIDE_METRICS;
 pub use problem::Problem;
 pub use resource::{Digest, Kind, ResourceMap, UnknownKind};

@@ -16,6 +16,7 @@ use tidegate_control::admin::{Access, Admin, AdminParts};
 use tidegate_control::cluster::leader::{self, LeaderParts};
 use tidegate_control::health::fleet::{FleetService, HealthTable};
 use tidegate_control::node::sync_service::{Presence, SyncLimits, SyncParts, SyncService};
+use tidegate_control::requests::MeshRequests;
 use tidegate_control::sync::publisher::Followers;
 use tidegate_control::usage::shares::{ShareParts, ShareService};
 use tidegate_control::usage::{MeshUsage, UsageConfig, UsageParts};
@@ -154,7 +155,7 @@ impl ControlNode {
         };
         let agreement = Agreement::Alone(self.alone.clone());
         let clock = Clock::start();
-        let Leading { admin, proposer, edges, peers } = leading(agreement, &self.published, &followers, clock, &tasks);
+        let Leading { admin, proposer, edges, peers, requests } = leading(agreement, &self.published, &followers, clock, &tasks);
         let sharing = (proposer.clone(), peers);
         let leading = LeaderParts { proposer, published: self.published.clone(), edges, clock, bake: self.bake };
         leader::start(leading, &tasks);
@@ -198,6 +199,7 @@ impl ControlNode {
         let serving = tonic::transport::Server::builder()
             .add_service(SyncServer::new(service))
             .add_service(self.usage.store.grpc())
+            .add_service(requests.grpc())
             .add_optional_service(gathering.as_ref().map(FleetService::grpc))
             .serve_with_incoming(incoming(Arc::new(PlainListener::new(listener))));
         tasks.spawn("control-node", async move {
@@ -354,12 +356,14 @@ pub(crate) struct Leading {
     proposer: Proposer,
     edges: Edges,
     peers: Arc<Peers>,
+    requests: MeshRequests,
 }
 
 /// An admin API over a log, without an address.
 pub(crate) fn leading(agreement: Agreement, published: &Published, followers: &Followers, clock: Clock, tasks: &Tasks) -> Leading {
     let peers = Arc::new(Peers::new(Arc::new(PlainDialer::default())));
     let proposer = Proposer::new(agreement.clone(), published.clone(), Arc::clone(&peers), clock);
+    let requests = MeshRequests::new(None, 32 << 20, agreement.clone(), Arc::clone(&peers), clock);
     let edges = Edges::new(followers.clone(), Arc::clone(&peers), agreement, clock);
     let admin = Admin::new(AdminParts {
         proposer: proposer.clone(),
@@ -368,6 +372,7 @@ pub(crate) fn leading(agreement: Agreement, published: &Published, followers: &F
         edges: edges.clone(),
         fleet: Arc::default(),
         usage: None,
+        requests: requests.clone(),
         access: Access::default(),
         validate: Arc::new(|_| Ok(())),
         inspect: Arc::new(|_, _| Default::default()),
@@ -382,7 +387,7 @@ pub(crate) fn leading(agreement: Agreement, published: &Published, followers: &F
         clock,
         tasks: tasks.clone(),
     });
-    Leading { admin, proposer, edges, peers }
+    Leading { admin, proposer, edges, peers, requests }
 }
 
 /// Calls `look` until it returns something, for as long as a test may wait.

@@ -34,6 +34,7 @@ use crate::commands::overrides::{DrainArgs, PinArgs};
 use crate::commands::people::PeopleCommand;
 use crate::commands::providers::ProvidersCommand;
 use crate::commands::rankings::RankingsArgs;
+use crate::commands::requests::RequestsArgs;
 use crate::commands::serve::ServeArgs;
 use crate::commands::top::TopArgs;
 use crate::commands::version;
@@ -146,6 +147,8 @@ Example:
     /// List the built-in model catalog, update its prices, or import a public price list.
     #[command(subcommand)]
     Catalog(CatalogCommand),
+    /// List served, failed and rejected requests.
+    Requests(RequestsArgs),
     /// Explain the routing decision for a request.
     Explain(ExplainArgs),
     /// Generate API keys for a configuration file (without a control plane).
@@ -355,7 +358,7 @@ pub(crate) enum ImportSource {
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Asks the edge on this machine, or else the control plane, which asks every edge. After `generations.ttl` or a restart, the record comes from the
-journal, without the routing decision.
+list of requests, without the routing decision.
 
 Examples:
   tidegate explain gen-01JD…

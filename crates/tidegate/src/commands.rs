@@ -31,6 +31,7 @@ pub(crate) mod people;
 pub(crate) mod providers;
 mod quota;
 pub(crate) mod rankings;
+pub(crate) mod requests;
 mod schema;
 pub(crate) mod serve;
 mod status;
@@ -81,6 +82,7 @@ pub(crate) fn run(cli: Cli, output: &mut Output) -> anyhow::Result<ExitCode> {
         Command::Catalog(CatalogCommand::Show) => Ok(catalog::show(output)),
         Command::Ask(args) => ask::run(&args, output),
         Command::Kubernetes(command) => kubernetes::run(&command, output),
+        Command::Requests(args) => requests::run(&args, output),
         Command::Explain(args) => explain::run(&args, output),
         Command::Key(KeyCommand::New(args)) => key::new(&args, output),
         Command::Key(KeyCommand::Digest(args)) => key::digest(&args, output),

@@ -11,15 +11,6 @@ impl Explanation {
     pub fn generation(&self) -> serde_json::Result<Option<GenerationView>> {
         Option::deserialize(&self.generation)
     }
-
-    /// When each attempt was sent, in microseconds, by its number.
-    pub fn sent_at(&self) -> Vec<SentAttempt> {
-        #[derive(Deserialize)]
-        struct Decision {
-            attempts: Vec<SentAttempt>,
-        }
-        Decision::deserialize(&self.record).map(|decision| decision.attempts).unwrap_or_default()
-    }
 }
 
 /// As `GET /v1/generation` shows it. Times are in milliseconds, and amounts in US dollars.
@@ -71,11 +62,4 @@ pub struct LineItemView {
     pub unit: String,
     pub quantity: u64,
     pub amount: f64,
-}
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-pub struct SentAttempt {
-    pub number: u32,
-    pub at: f64,
 }

@@ -1,13 +1,15 @@
 //! `GET /admin/v1/requests` and `GET /admin/v1/requests/{id}/explain`.
 
+mod order;
+
 use std::net::IpAddr;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use tidegate_ledger::{Generation, RESPONSE_CACHE};
 use tidegate_routing::Summary;
 
+pub use self::order::{RequestSort, SortOrder, SortValue};
 use super::FailureCause;
 use crate::api::or_default;
 
@@ -24,6 +26,7 @@ pub struct RequestQuery {
     #[serde(alias = "organization")]
     pub organisation: Option<String>,
     /// Only requests of this workspace.
+    #[serde(alias = "team")]
     pub workspace: Option<String>,
     /// Only requests for this model.
     pub model: Option<String>,
@@ -42,6 +45,18 @@ pub struct RequestQuery {
     /// The keys and token ids of that user. Not available as a query parameter.
     #[schemars(skip)]
     pub user_keys: Vec<String>,
+    /// Only requests of the personal keys and tokens of this person, named as in `/people/{id}`. Only on a control node.
+    pub person: Option<String>,
+    /// Only requests from this IP address.
+    pub client_address: Option<IpAddr>,
+    /// Only requests that took at least so many milliseconds.
+    pub min_duration_ms: Option<u64>,
+    /// Also list the gateway's own probes.
+    pub probes: bool,
+    /// What to sort by: `time` by default.
+    pub sort: RequestSort,
+    /// `desc` by default, which lists the newest or the slowest first.
+    pub order: SortOrder,
     /// Only requests that arrived at this time or later, in Unix milliseconds.
     pub since_ms: Option<u64>,
     /// Only requests that arrived before this time, in Unix milliseconds.
@@ -96,15 +111,6 @@ impl RequestKind {
             _ => Self::Chat,
         }
     }
-}
-
-/// Asks an edge for its newest failed requests.
-#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
-pub struct FailedQuery {
-    /// Only those that have failed within this time.
-    pub within_ms: u64,
-    /// At most so many.
-    pub limit: usize,
 }
 
 /// A filter for how a request ended.
@@ -179,6 +185,8 @@ impl RequestQuery {
             && is(&self.region, Some(&request.region))
             && self.provider.as_ref().is_none_or(|provider| request.providers.contains(provider))
             && self.app.as_ref().is_none_or(|app| request.app.to_lowercase().contains(&app.to_lowercase()))
+            && self.client_address.is_none_or(|address| request.client_address == Some(address))
+            && request.duration_ms >= self.min_duration_ms
             && self.kind.is_none_or(|kind| request.kind == Some(kind))
             && (is(&self.user, request.user.as_ref()) || self.user_keys.contains(&request.key))
             && (self.since_ms.unwrap_or(0)..self.until_ms.unwrap_or(u64::MAX)).contains(&request.created_ms)
@@ -194,33 +202,50 @@ impl RequestQuery {
 
 /// A page of finished requests.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+#[schemars(!default)]
 pub struct RequestList {
-    /// Sorted by id, which is the order of arrival, newest first.
+    /// In the order that was asked for. Equal ones are sorted by id, which is the order of arrival.
     pub requests: Vec<RequestSummary>,
-    /// Pass it as `cursor` for older requests. Null on the last page; a page before that may be short or empty.
+    /// Pass it as `cursor`, with the same `sort` and `order`, for the next page. Null on the last page.
     pub next_cursor: Option<String>,
-    /// When the oldest request arrived that an edge still has, in Unix milliseconds.
+    /// When the oldest request arrived that is still stored, in Unix milliseconds.
     pub oldest_ms: Option<u64>,
-    /// Edges and control nodes that did not respond. Their requests are not in the list.
+    /// Before this time, requests that the filters may match were deleted for lack of space. Null if none of the last 7 days were.
+    pub whole_since_ms: Option<u64>,
+    /// Whether more requests arrived within the time asked for than the list takes, so that it has only a sample of them.
+    pub sampled: bool,
+    /// About how many requests were omitted for that reason, of all clients.
+    pub omitted: u64,
+    /// Control nodes and edges that did not respond. The list lacks the requests that such a node stores, and the newest of such an edge.
     pub missing: Vec<String>,
 }
 
 impl RequestList {
-    /// Merges the pages of several edges into one of at most `size` requests, so that paging skips none and repeats none.
-    pub fn merge(pages: Vec<RequestList>, size: usize) -> RequestList {
-        // Below the highest cursor, some edge has requests that are not in its page.
-        let mut next_cursor = pages.iter().filter_map(|page| page.next_cursor.clone()).max();
-        let oldest_ms = pages.iter().filter_map(|page| page.oldest_ms).min();
-        let is_complete = |request: &RequestSummary| next_cursor.as_ref().is_none_or(|cursor| request.id >= *cursor);
-        let mut requests: Vec<RequestSummary> = pages.into_iter().flat_map(|page| page.requests).filter(is_complete).collect();
-        requests.sort_by(|a, b| b.id.cmp(&a.id));
-        // An edge that has just moved to another control node may respond through both.
-        requests.dedup_by(|a, b| a.id == b.id);
-        if requests.len() > size {
-            requests.truncate(size);
-            next_cursor = requests.last().map(|request| request.id.clone());
+    /// Merges the pages that several control nodes have for a query, so that paging skips no request and repeats none.
+    pub fn merge(pages: Vec<RequestList>, query: &RequestQuery) -> RequestList {
+        let mut all = RequestList::default();
+        let mut has_more = false;
+        for page in pages {
+            has_more |= page.next_cursor.is_some();
+            all.requests.extend(page.requests);
+            all.oldest_ms = all.oldest_ms.into_iter().chain(page.oldest_ms).min();
+            all.whole_since_ms = all.whole_since_ms.max(page.whole_since_ms);
+            all.sampled |= page.sampled;
+            all.omitted += page.omitted;
+            all.missing.extend(page.missing);
         }
-        RequestList { requests, next_cursor, oldest_ms, missing: Vec::new() }
+        all.requests.sort_by_cached_key(|request| (query.sort.value_of(request), request.id.clone()));
+        if query.order == SortOrder::Desc {
+            all.requests.reverse();
+        }
+        // An edge that has moved to another control node may have sent a request to both.
+        all.requests.dedup_by(|a, b| a.id == b.id);
+        if has_more || all.requests.len() > query.page_size() {
+            all.requests.truncate(query.page_size());
+            all.next_cursor = all.requests.last().map(|request| query.sort.cursor_after(request));
+        }
+        all
     }
 }
 
@@ -277,6 +302,9 @@ pub struct RequestSummary {
     pub attempts: usize,
     /// The time to the first token.
     pub first_token_ms: Option<f64>,
+    /// From its arrival to its end.
+    #[serde(default)]
+    pub duration_ms: Option<u64>,
     /// Cached tokens included.
     pub prompt_tokens: u64,
     /// Reasoning tokens included.
@@ -297,38 +325,6 @@ impl RequestSummary {
     }
 }
 
-impl From<&Generation> for RequestSummary {
-    fn from(record: &Generation) -> Self {
-        RequestSummary {
-            id: record.id.to_string(),
-            created_ms: record.created_ms,
-            region: record.region.to_string(),
-            model: record.model.to_string(),
-            endpoint: record.endpoint.to_string(),
-            providers: record.attempts.iter().map(|attempt| attempt.provider_name.to_string()).collect(),
-            key: record.key.to_string(),
-            organisation: record.organisation.as_deref().map(str::to_owned),
-            workspace: record.workspace.as_deref().map(str::to_owned),
-            app: Self::shortened(record.app()),
-            kind: Some(RequestKind::of(&record.api, record.api_type.as_str())),
-            user: record.external_user.as_deref().map(Self::shortened),
-            client_address: record.client_address,
-            cached: &*record.provider_name == RESPONSE_CACHE,
-            guardrail_actions: Vec::new(),
-            cause: None,
-            streamed: record.streamed,
-            ending: record.ending.as_str().to_owned(),
-            error_type: (!record.error_type.is_empty()).then(|| record.error_type.to_string()),
-            status: None,
-            attempts: record.attempts.len(),
-            first_token_ms: record.first_token_us.map(|micros| micros as f64 / 1e3),
-            prompt_tokens: record.usage.prompt_tokens,
-            completion_tokens: record.usage.completion_tokens,
-            charged_usd: record.charged.to_string(),
-        }
-    }
-}
-
 /// Names a request in a path.
 #[derive(Debug, Deserialize, JsonSchema)]
 pub struct RequestId {
@@ -343,6 +339,17 @@ pub struct RequestError {
     pub message: Option<String>,
     /// What the provider said, or what happened to the connection, if the client was not told that.
     pub provider_message: Option<String>,
+}
+
+/// The times of one call to a provider, in milliseconds.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct AttemptTimes {
+    /// 1 for the first.
+    pub attempt: u32,
+    /// From the arrival of the request until it was sent.
+    pub sent_ms: f64,
+    /// From then until it ended.
+    pub duration_ms: f64,
 }
 
 /// How a request was routed, or why it was rejected.
@@ -360,9 +367,11 @@ pub struct Explanation {
     #[serde(default, deserialize_with = "or_default")]
     #[schemars(with = "Option<Value>")]
     pub summary: Option<Summary>,
-    /// Only for one of the edge's last 1,000 failed requests, and only on routes that need authentication.
+    /// Only on routes that need authentication. A provider's message is kept only for the last 1,000 failed requests of an edge.
     #[serde(default)]
     pub error: Option<RequestError>,
+    /// When each attempt was sent and how long it took. Empty for a request that an edge before 0.7 has served.
+    pub attempt_times: Vec<AttemptTimes>,
     /// What guardrails, the response cache and other policies did.
     #[serde(default)]
     pub policies: Vec<String>,
@@ -379,42 +388,6 @@ pub struct Explanation {
 }
 
 impl Explanation {
-    /// The `text` of a request that only a journal has.
-    pub const FROM_JOURNAL: &str = "This request is from the journal. Its routing decision was only in memory, for `generations.ttl`.\n";
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// What an edge with these requests responds.
-    fn page(ids: &[u32], cursor: Option<&str>, size: usize) -> RequestList {
-        let older = ids.iter().rev().map(|id| format!("gen-{id:04}")).filter(|id| cursor.is_none_or(|cursor| id.as_str() < cursor));
-        let mut requests: Vec<_> = older.map(|id| RequestSummary { id, ..RequestSummary::default() }).collect();
-        let next_cursor = (requests.len() > size).then(|| requests[size - 1].id.clone());
-        requests.truncate(size);
-        RequestList { requests, next_cursor, ..RequestList::default() }
-    }
-
-    #[test]
-    fn paging_over_unevenly_loaded_edges_lists_every_request_once() {
-        let busy: Vec<u32> = (0..300).filter(|id| id % 10 > 1).collect();
-        let edges = [busy, (0..300).step_by(10).collect(), (1..100).step_by(10).collect(), Vec::new()];
-        let mut expected: Vec<String> = edges.iter().flatten().map(|id| format!("gen-{id:04}")).collect();
-        expected.sort_by(|a, b| b.cmp(a));
-        for (per_edge, size) in [(1, 7), (5, 7), (7, 7), (50, 3), (1_000, 1_000)] {
-            let mut listed = Vec::new();
-            let mut cursor = None;
-            for _ in 0..expected.len() {
-                let merged = RequestList::merge(edges.iter().map(|ids| page(ids, cursor.as_deref(), per_edge)).collect(), size);
-                assert!(merged.requests.len() <= size);
-                listed.extend(merged.requests.into_iter().map(|request| request.id));
-                cursor = merged.next_cursor;
-                if cursor.is_none() {
-                    break;
-                }
-            }
-            assert_eq!(listed, expected, "{per_edge} per edge, {size} per page");
-        }
-    }
+    /// The `text` of a request that its edge no longer has in memory.
+    pub const FROM_LIST: &str = "This request is from the stored list. Its routing decision was only in memory, for `generations.ttl`.\n";
 }

@@ -1,11 +1,10 @@
 //! One file of JSON lines for each kind and hour, named `KIND-HOUR.jsonl`. Hours are numbered from 1970.
 
-use std::fs::{self, DirBuilder, OpenOptions};
-use std::io::{self, Write};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::fs::{self, DirBuilder};
+use std::io;
+use std::os::unix::fs::DirBuilderExt;
 use std::path::PathBuf;
 
-pub(super) const REQUESTS: &str = "requests";
 pub(super) const DETOURS: &str = "detours";
 pub(super) const HOUR_MS: u64 = 3_600_000;
 pub(super) const KEPT_HOURS: u64 = 7 * 24;
@@ -32,31 +31,33 @@ impl Files {
         String::from_utf8_lossy(&fs::read(self.path(kind, hour)).unwrap_or_default()).into_owned()
     }
 
-    pub(super) fn append(&self, kind: &str, hour: u64, text: &str) -> io::Result<()> {
-        self.create_directory()?;
-        OpenOptions::new().append(true).create(true).mode(0o600).open(self.path(kind, hour))?.write_all(text.as_bytes())
-    }
-
     pub(super) fn replace(&self, kind: &str, hour: u64, text: &str) -> io::Result<()> {
         self.create_directory()?;
         tidegate_durable::replace(&self.path(kind, hour), text.as_bytes(), tidegate_durable::Readers::Owner)
     }
 
-    /// Deletes what is too old, and the oldest of a kind that takes too much room.
+    /// Deletes the detours that are too old, and the oldest of those that take too much room.
     pub(super) fn trim(&self, now_ms: u64) {
-        for kind in [REQUESTS, DETOURS] {
-            let mut bytes = 0;
-            for (hour, path) in self.hours(kind).into_iter().map(|hour| (hour, self.path(kind, hour))) {
-                bytes += fs::metadata(&path).map_or(0, |file| file.len());
-                if bytes > MOST_BYTES || hour.saturating_add(KEPT_HOURS) < now_ms / HOUR_MS {
-                    // The next round tries again.
-                    let _ = fs::remove_file(path);
-                }
+        let mut bytes = 0;
+        for hour in self.hours(DETOURS) {
+            let path = self.path(DETOURS, hour);
+            bytes += fs::metadata(&path).map_or(0, |file| file.len());
+            if bytes > MOST_BYTES || hour.saturating_add(KEPT_HOURS) < now_ms / HOUR_MS {
+                // The next round tries again.
+                let _ = fs::remove_file(path);
             }
         }
     }
 
-    /// The files name API keys and can have messages of providers, so only this user can read them.
+    /// Deletes the failed requests that 0.6 has cached here. They can have messages of providers, and nothing else would expire them.
+    pub(super) fn remove_requests(&self) {
+        for hour in self.hours("requests") {
+            // The next start tries again.
+            let _ = fs::remove_file(self.path("requests", hour));
+        }
+    }
+
+    /// Only this user can read the files.
     fn create_directory(&self) -> io::Result<()> {
         DirBuilder::new().recursive(true).mode(0o700).create(&self.0)
     }

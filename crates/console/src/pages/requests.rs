@@ -1,4 +1,4 @@
-//! Recent requests from the edges and the failure log, or older ones from the archive.
+//! The list of requests of the last days, or older ones from the archive.
 
 pub(crate) mod detail;
 mod outcome;
@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use axum::response::Response;
 use maud::{Markup, html};
 use serde::Serialize;
-use tidegate_admin::read::{RequestList, RequestQuery, RequestSummary, Spender};
+use tidegate_admin::read::{RequestList, RequestQuery, RequestSort, RequestSummary, SortOrder, Spender};
 use tidegate_admin::{AdminError, Result};
 use tidegate_ledger::UnixMillis;
 
@@ -42,26 +42,21 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     if is_download {
         query.limit = Some(DOWNLOAD_PAGE);
     }
-    let (mut list, is_whole) = load(cx, source.value, &mut query).await?;
+    let mut list = load(cx, source.value, &mut query).await?;
     while let Some(cursor) = list.next_cursor.take_if(|cursor| is_download && query.cursor.as_ref() != Some(cursor)) {
         if list.requests.len() >= MOST_DOWNLOADED {
             return Err(AdminError::bad_request("The file would have more than 200,000 requests. Choose a shorter time, or add a filter."));
         }
         query.cursor = Some(cursor);
-        let (more, _) = load(cx, source.value, &mut query).await?;
+        let more = load(cx, source.value, &mut query).await?;
         list.requests.extend(more.requests);
         list.next_cursor = more.next_cursor;
     }
     let spenders = Spenders::load(cx, list.requests.iter().map(|request| &*request.key));
     let people = list.requests.iter().filter_map(|request| Some((request.key.clone(), spenders.of(&request.key)?.clone()))).collect();
     let data = Requests { key_names: cx.key_names(list.requests.iter().map(|request| request.key.clone()).collect()).await, people, list };
-    let stored = if cx.data.stores_failures() { " Failed requests are also kept on disk for a week." } else { "" };
-    let memory = cx.say("From the server's memory", "From the memory of the edges");
-    let reach = match (source.value, data.list.oldest_ms) {
-        (true, _) => "From ClickHouse. Rejected requests are not exported.".to_owned(),
-        (false, Some(oldest)) => format!("{memory}, back to {} at most.{stored}", format::time(oldest)),
-        (false, None) => format!("{memory}.{stored}"),
-    };
+    let reach = if source.value { "From ClickHouse. Rejected requests are not exported.".to_owned() } else { format::coverage(&data.list) };
+    let is_newest_first = query.sort == RequestSort::Time && query.order == SortOrder::Desc;
     cx.respond(&data, Some(as_csv), || Page {
         title: "Requests".into(),
         controls: html! {
@@ -71,53 +66,44 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
         body: html! {
             (search::form(cx, &catalog, &query))
             section.card {
-                @match (data.list.requests.is_empty(), &data.list.next_cursor) {
-                    (false, _) => (table(cx, &data)),
-                    (true, Some(_)) => (ui::empty("No match among the newest requests", "Older searches further back.")),
-                    (true, None) if is_whole => (ui::empty("No requests found", "Clear a filter, or send a request from the Playground.")),
-                    (true, None) => (ui::empty("Requests are missing", "They are in the memory of edges that do not respond.")),
+                @if !data.list.requests.is_empty() {
+                    (table(cx, &data, &query))
+                } @else if data.list.missing.is_empty() {
+                    (ui::empty("No requests found", "Clear a filter, or send a request from the Playground."))
+                } @else {
+                    (ui::empty("Requests are missing", "They may be on control nodes or edges that do not respond."))
                 }
-                div.top { p.note { (reach) } @if let Some(cursor) = &data.list.next_cursor { a.button href=(cx.here().with("cursor", cursor)) { "Older" } } }
+                div.top { p.note { (reach) } @if let Some(cursor) = &data.list.next_cursor { a.button href=(cx.here().with("cursor", cursor)) { @if is_newest_first { "Older" } @else { "More" } } } }
             }
         },
         ..Page::default()
     })
 }
 
-/// One page, and whether every edge has responded. The query gets the times that the archive assumes.
-async fn load(cx: &Context<'_>, is_archived: bool, query: &mut RequestQuery) -> Result<(RequestList, bool)> {
+/// One page. The query gets the times that the archive assumes.
+async fn load(cx: &Context<'_>, is_archived: bool, query: &mut RequestQuery) -> Result<RequestList> {
     if !is_archived {
-        return recent(cx, query).await;
+        let list = cx.data.requests(query).await?;
+        if !list.missing.is_empty() {
+            cx.lacks(format!("No response from {}. Some requests may be missing.", format::list(&list.missing, 5)));
+        } else if query.cursor.is_none() && cx.recent().await.edges == 0 {
+            cx.lacks("No edge responds, so recent requests are missing.".to_owned());
+        }
+        return Ok(list);
     }
     let until_ms = *query.until_ms.get_or_insert(u64::from(cx.today() + 1) * DAY_MS);
     let since_ms = *query.since_ms.get_or_insert(until_ms.saturating_sub(30 * DAY_MS));
-    Ok((cx.data.archived(query, since_ms..until_ms).await?, true))
+    cx.data.archived(query, since_ms..until_ms).await
 }
 
-/// Those in the memory of the edges together with the stored failures, and whether every edge has responded.
-async fn recent(cx: &Context<'_>, query: &RequestQuery) -> Result<(RequestList, bool)> {
-    let live = cx.data.requests(query).await?;
-    let missing = live.missing.clone();
-    let has_no_edge = live.oldest_ms.is_none() && cx.recent().await.edges == 0;
-    if !missing.is_empty() {
-        cx.lacks(format!("No response from {}. Their requests are missing.", format::list(&missing, 5)));
-    } else if has_no_edge {
-        cx.lacks("No edge responds, so recent requests are missing.".to_owned());
-    }
-    let is_whole = missing.is_empty() && !has_no_edge;
-    let Some(mut stored) = cx.data.stored_failures(query).await? else { return Ok((live, is_whole)) };
-    // An edge knows more of a request than is stored.
-    stored.requests.retain(|one| !live.requests.iter().any(|known| known.id == one.id));
-    Ok((RequestList { missing, ..RequestList::merge(vec![live, stored], query.page_size()) }, is_whole))
-}
-
-fn table(cx: &Context<'_>, data: &Requests) -> Markup {
+fn table(cx: &Context<'_>, data: &Requests, query: &RequestQuery) -> Markup {
     let or_dash = |text: &str| if text.is_empty() { format::DASH.to_owned() } else { text.to_owned() };
     // Whoever looks at one key wants to know where it is used.
-    let shows_addresses = cx.query.get("key").is_some() && data.list.requests.iter().any(|request| request.client_address.is_some());
+    let is_about_addresses = query.key.is_some() || query.client_address.is_some() || query.sort == RequestSort::ClientAddress;
+    let shows_addresses = is_about_addresses && data.list.requests.iter().any(|request| request.client_address.is_some());
     let client = if shows_addresses { "Address and app" } else { "App" };
     let rows = html! {
-        (ui::head(&["Time", "Outcome", "Model", "Provider", "Person or key", client, "#TTFT", "#Tokens in", "#Out", "#Charged"]))
+        (ui::head(&["Time", "Outcome", "Model", "Provider", "Person or key", client, "#TTFT", "#Took", "#Tokens in", "#Out", "#Charged"]))
         tbody.dense {
             @for request in &data.list.requests {
                 @let is_today = request.created_ms / DAY_MS == u64::from(cx.today());
@@ -140,6 +126,7 @@ fn table(cx: &Context<'_>, data: &Requests) -> Markup {
                         None => td.clip.short.muted { (or_dash(&request.app)) },
                     }
                     td.num { (format::or_dash(request.first_token_ms, format::latency)) }
+                    td.num { (format::or_dash(request.duration_ms, |millis| format::latency(millis as f64))) }
                     td.num { (format::grouped(request.prompt_tokens)) }
                     td.num { (format::grouped(request.completion_tokens)) }
                     td.num { (outcome::charged(request)) }
@@ -147,7 +134,7 @@ fn table(cx: &Context<'_>, data: &Requests) -> Markup {
             }
         }
     };
-    ui::table("Requests, newest first", rows)
+    ui::table("Requests", rows)
 }
 
 fn as_csv(data: &Requests) -> String {
@@ -168,6 +155,7 @@ fn as_csv(data: &Requests) -> String {
         "person",
         "person_name",
         "client_address",
+        "duration_ms",
     ];
     let line = |request: &RequestSummary| {
         let RequestSummary { id, region, ending, error_type, model, endpoint, key, app, charged_usd, .. } = request.clone();
@@ -191,6 +179,7 @@ fn as_csv(data: &Requests) -> String {
             person.id,
             person.name,
             request.client_address.map(|address| address.to_string()).unwrap_or_default(),
+            request.duration_ms.map(|millis| millis.to_string()).unwrap_or_default(),
         ]
     };
     csv::table(head, data.list.requests.iter().map(line))

@@ -1,4 +1,4 @@
-//! Requests, batches and experiments within a scope. Without [`Right::AllDetails`], a viewer sees only the requests of their own keys.
+//! Requests, batches and experiments within a scope. Without [`Right::AllDetails`], a viewer sees only the requests of their own keys and tokens.
 
 use std::collections::BTreeSet;
 use std::ops::{ControlFlow, Range};
@@ -17,8 +17,17 @@ impl Reader<'_> {
         self.scope.contains(&key.scope()) && (self.rights.has(Right::AllDetails) || self.scope.key.is_some() || self.is_own(key))
     }
 
-    /// The ids of the keys whose requests the viewer may see; `None` for all in the scope.
+    /// The ids of the keys and tokens whose requests the viewer may see; `None` for all in the scope.
     pub(crate) fn own_keys(&self) -> Option<Vec<String>> {
+        let mut ids = self.own_api_keys()?;
+        if let (Some(person), Ok(catalog)) = (&self.viewer.person, self.catalog()) {
+            ids.extend(catalog.token_ids(person));
+        }
+        Some(ids)
+    }
+
+    /// The same without tokens.
+    pub(crate) fn own_api_keys(&self) -> Option<Vec<String>> {
         if self.rights.has(Right::AllDetails) || self.scope.key.is_some() {
             return None;
         }
@@ -30,15 +39,13 @@ impl Reader<'_> {
         Some(ids)
     }
 
-    /// Those in the memory of the edges.
     pub(crate) async fn requests(&self, query: &RequestQuery) -> Result<RequestList> {
-        self.data.source.requests(self.narrowed(query)?).await
-    }
-
-    /// `None` if this node stores no failed requests.
-    pub(crate) async fn stored_failures(&self, query: &RequestQuery) -> Result<Option<RequestList>> {
-        let Some(log) = &self.app.failure_log else { return Ok(None) };
-        Ok(Some(log.requests(self.narrowed(query)?).await))
+        let mut list = self.data.source.requests(self.narrowed(query)?).await?;
+        // It counts the requests of all clients.
+        if !self.rights.has(Right::ReadMesh) {
+            list.omitted = 0;
+        }
+        Ok(list)
     }
 
     pub(crate) async fn archived(&self, query: &RequestQuery, time: Range<u64>) -> Result<RequestList> {
@@ -46,18 +53,13 @@ impl Reader<'_> {
         self.app.archive.as_ref().ok_or_else(absent)?.list(&self.narrowed(query)?, time).await
     }
 
-    /// From an edge's memory or journal.
+    /// From an edge's memory, or from the list.
     pub(crate) async fn request(&self, id: &str) -> Result<Option<Explanation>> {
         let visible = self.narrowed(&RequestQuery::default())?;
         match self.data.source.explain(id).await {
             Err(error) if error.status == http::StatusCode::NOT_FOUND => Ok(None),
             found => Ok(Some(found?).filter(|found| visible.matches(&found.request))),
         }
-    }
-
-    pub(crate) fn stored_failure(&self, id: &str) -> Option<Explanation> {
-        let visible = self.narrowed(&RequestQuery::default()).ok()?;
-        self.app.failure_log.as_ref()?.request(id).filter(|found| visible.matches(&found.request))
     }
 
     pub(crate) async fn archived_request(&self, id: &str) -> Result<Option<Archived>> {
@@ -68,10 +70,6 @@ impl Reader<'_> {
 
     pub(crate) fn has_archive(&self) -> bool {
         self.app.archive.is_some()
-    }
-
-    pub(crate) fn stores_failures(&self) -> bool {
-        self.app.failure_log.is_some()
     }
 
     /// The newest batches, and how many the whole mesh has listed.
@@ -99,6 +97,7 @@ impl Reader<'_> {
             (Some(asked), Some(own)) => Some(asked.into_iter().filter(|id| own.contains(id)).collect()),
             (asked, own) => asked.or(own),
         };
+        let workspace = workspace.or_else(|| query.workspace.clone());
         Ok(RequestQuery { organisation, workspace, key: key.or_else(|| query.key.clone()), keys, ..query.clone() })
     }
 }

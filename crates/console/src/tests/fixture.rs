@@ -12,9 +12,9 @@ use serde_json::{Value, json};
 use tidegate_admin::Permission::{Needs, Read};
 use tidegate_admin::read::{
     Activity, BatchList, BatchSummary, Budget, BudgetList, CapacityReport, Consumer, CounterQuery, ExperimentList, Explanation,
-    FailedQuery, FailureList, FailureQuery, FileList, FileSummary, Health, HealthTable, Owner, RegionProgress, ReportedIncident,
-    ReportedInterval, ReportedProvider, RequestError, RequestList, RequestQuery, RequestSummary, UptimeQuery, UptimeReport, UptimeSlot,
-    UsagePeriod, UsageQuery, WorkspaceStorage,
+    FailureList, FailureQuery, FileList, FileSummary, Health, HealthTable, Owner, RegionProgress, ReportedIncident, ReportedInterval,
+    ReportedProvider, RequestError, RequestList, RequestQuery, RequestSummary, UptimeQuery, UptimeReport, UptimeSlot, UsagePeriod,
+    UsageQuery, WorkspaceStorage,
 };
 use tidegate_admin::{AdminError, Client, InProcess, Json, PREFIX, Result, Role, Routes, State};
 use tidegate_identity::PersonId;
@@ -468,10 +468,6 @@ impl Source for Fixture {
             let tool = tidegate_admin::read::ToolName { server: "globex-tools".into(), tool: MARKUP.into() };
             Activity { tools: vec![(tool, Default::default())], edges: 1, ..Activity::default() }
         })
-    }
-
-    fn failed_requests(&self, _: FailedQuery) -> BoxFuture<'_, Vec<Explanation>> {
-        Box::pin(async move { Vec::new() })
     }
 
     fn directory(&self) -> Option<&Path> {

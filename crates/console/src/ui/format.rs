@@ -163,6 +163,22 @@ pub fn clock(unix_ms: u64) -> String {
     utc(unix_ms, "%H:%M:%S")
 }
 
+/// The time that a list of requests covers, and what it lacks of that time.
+pub fn coverage(list: &tidegate_admin::read::RequestList) -> String {
+    let mut text = "Requests are kept for up to 7 days.".to_owned();
+    if let Some(oldest_ms) = list.oldest_ms {
+        text += &format!(" The oldest is from {}.", time(oldest_ms));
+    }
+    if let Some(whole_since_ms) = list.whole_since_ms {
+        text += &format!(" Some from before {} were deleted for lack of space.", time(whole_since_ms));
+    }
+    if list.sampled {
+        let count = if list.omitted > 0 { format!("About {}", grouped(list.omitted)) } else { "Some".to_owned() };
+        text += &format!(" {count} are not listed, because more than 500 arrived in a second. Failures are preferred.");
+    }
+    text
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use tidegate_admin::api::{ConnectionTests, EdgeSettingsList};
 use tidegate_admin::read::{
     Activity, BatchList, BatchSummary, Budget, BudgetList, CapacityReport, ConnectionTest, Consumer, CounterQuery, EdgeQuery, EdgeSettings,
-    Explanation, FailedQuery, FailureList, FailureQuery, FileDeletion, FileList, Owner, RequestList, RequestQuery,
+    Explanation, FailureList, FailureQuery, FileDeletion, FileList, Owner,
 };
 use tidegate_admin::{AdminError, Json, Path, Result};
 use tidegate_proto::Kind;
@@ -17,30 +17,20 @@ use tidegate_proto::v1::QueryEdgesRequest;
 use super::Admin;
 use super::request::{ReasonOnly, Write};
 
-pub(super) async fn requests(admin: &Admin, query: RequestQuery) -> RequestList {
-    let size = query.page_size();
-    // With many edges, each has few of the newest requests. Too low a guess only makes the page shorter.
-    let per_edge = (4 * size / admin.parts.edges.estimated_count()).clamp(size.min(10), size);
-    let query = EdgeQuery::Requests(Box::new(RequestQuery { limit: Some(per_edge as u64), ..query }));
-    let Results { values, missing, .. } = send(admin, &query, Reach::AllEdges).await;
-    RequestList { missing, ..RequestList::merge(values, size) }
+/// Makes the edges send their newest requests to the list, and returns those that did not.
+pub(super) async fn send_requests(admin: &Admin) -> Vec<String> {
+    let Results::<()> { missing, failed, .. } = send(admin, &EdgeQuery::SendRequests, Reach::AllEdges).await;
+    missing.into_iter().chain(failed.iter().map(|region| format!("an edge in {region}"))).collect()
 }
 
-pub(super) async fn explain(admin: &Admin, id: &str) -> Result<Explanation> {
-    let Results { mut values, missing, .. } = send(admin, &EdgeQuery::Explain(id.to_owned()), Reach::AllEdges).await;
-    if let Some(found) = values.pop() {
-        return Ok(found);
-    }
-    // Only now, so that no edge reads its disk for a request that another has in memory.
-    let Results { values, failed, .. } = send::<Option<Explanation>>(admin, &EdgeQuery::Journal(id.to_owned()), Reach::AllEdges).await;
-    values.into_iter().flatten().next().ok_or_else(|| match missing.as_slice() {
-        _ if !failed.is_empty() => {
-            let regions = failed.into_iter().collect::<Vec<_>>().join(", ");
-            AdminError::unavailable("journal_unavailable", format!("an edge in {regions} could not search its journal in time; try again"))
-        }
-        [] => AdminError::not_found("no edge has this request: it is older than `ledger.keep`, its edge is gone or has no journal, or it was rejected before routing and is no longer in memory"),
-        _ => AdminError::not_found(format!("no edge that responded has this request; no response from {}", missing.join(", "))),
-    })
+/// A request that its edge still has in memory.
+pub(super) async fn explain(admin: &Admin, id: &str) -> Option<Explanation> {
+    send(admin, &EdgeQuery::Explain(id.to_owned()), Reach::AllEdges).await.values.pop()
+}
+
+/// What policies did to a request, as far as its edge remembers.
+pub(super) async fn notes(admin: &Admin, id: &str) -> Vec<String> {
+    send::<Vec<String>>(admin, &EdgeQuery::Notes(id.to_owned()), Reach::AllEdges).await.values.concat()
 }
 
 pub(super) async fn failures(admin: &Admin, query: FailureQuery) -> FailureList {
@@ -158,12 +148,6 @@ impl Admin {
         newest
     }
 
-    /// The newest failed requests. Each edge has its share of the limit.
-    pub async fn failed_requests(&self, query: FailedQuery) -> Vec<Explanation> {
-        let limit = (query.limit / self.parts.edges.estimated_count()).max(query.limit.min(10));
-        send::<Vec<Explanation>>(self, &EdgeQuery::Failed(FailedQuery { limit, ..query }), Reach::AllEdges).await.values.concat()
-    }
-
     /// The counters of all edges.
     pub async fn activity(&self) -> Activity {
         let Results { values, missing, .. } = send(self, &EdgeQuery::Activity, Reach::AllEdges).await;
@@ -239,7 +223,7 @@ impl<T> Results<T> {
 async fn send<T: DeserializeOwned>(admin: &Admin, query: &EdgeQuery, reach: Reach) -> Results<T> {
     let json = serde_json::to_vec(query).unwrap_or_default().into();
     let is_of_store = matches!(query, EdgeQuery::Batches | EdgeQuery::Files | EdgeQuery::CancelBatch(_) | EdgeQuery::DeleteFile(_));
-    let extra_seconds = if is_of_store || matches!(query, EdgeQuery::TestConnection(_) | EdgeQuery::Journal(_)) { TEST_SECONDS } else { 0 };
+    let extra_seconds = if is_of_store || matches!(query, EdgeQuery::TestConnection(_)) { TEST_SECONDS } else { 0 };
     let (results, nodes) =
         admin.parts.edges.query(QueryEdgesRequest { json, one_per_region: reach == Reach::OnePerRegion, extra_seconds }).await;
     let missing = nodes.iter().map(|node| format!("the edges of {node}")).collect();
@@ -257,5 +241,5 @@ async fn send<T: DeserializeOwned>(admin: &Admin, query: &EdgeQuery, reach: Reac
 
 /// The counters of each are read next.
 const MOST_ACTIVE: usize = 300;
-/// An edge waits this long for a provider, an object store or a search of its journal.
+/// An edge waits this long for a provider or an object store.
 const TEST_SECONDS: u32 = 10;

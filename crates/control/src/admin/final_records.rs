@@ -67,7 +67,9 @@ impl Admin {
         if !erasures.is_empty()
             && let Some(usage) = &self.parts.usage
         {
-            usage.erase(erasures.iter().filter_map(|record| UsageErasure::decode(record.value.clone()).ok()).collect()).await?;
+            let erasures: Vec<_> = erasures.iter().filter_map(|record| UsageErasure::decode(record.value.clone()).ok()).collect();
+            usage.erase(erasures.clone()).await?;
+            self.parts.requests.erase(erasures).await?;
         }
         self.return_all(&erasures).await?;
         Ok(count)

@@ -20,9 +20,9 @@ use tidegate_proto::Kind;
 use tidegate_proto::v1::{ErasePerson, Key, Person, SetPersonDisabled, command};
 
 use self::directory::Directory;
+use super::Admin;
 use super::keys::{WaitQuery, confirm};
 use super::request::{Consistency, ReasonOnly, Write};
-use super::{Admin, edge_queries};
 use crate::log::state::State;
 
 #[derive(Deserialize, JsonSchema)]
@@ -242,7 +242,19 @@ impl Admin {
             return Ok(holder);
         }
         let query = RequestQuery { key: Some(usage_id.to_owned()), limit: Some(1), ..RequestQuery::default() };
-        if edge_queries::requests(self, query).await.requests.is_empty() { Err(nobody(usage_id)) } else { Ok(id) }
+        if super::requests::page(self, query).await?.requests.is_empty() { Err(nobody(usage_id)) } else { Ok(id) }
+    }
+
+    /// The ids of a person's personal keys, revoked ones too, and of their tokens.
+    pub(super) async fn keys_of_person(&self, text: &str) -> Result<Vec<String>> {
+        let state = self.parts.published.load();
+        let person = self.find_person(&state, text).await?;
+        let mut keys = Vec::new();
+        for id in ids_of(&state, &person).into_iter().chain([person]) {
+            keys.extend(state.person(id.as_str()).into_iter().flat_map(|person| person.keys));
+            keys.extend(issuers(&state).filter(|(_, entry)| id.is_at(&entry.issuer)).map(|(name, _)| id.usage_key(name)));
+        }
+        Ok(keys)
     }
 
     /// The name of the person of a new personal key.

@@ -80,11 +80,11 @@ impl ReadSource for Admin {
     }
 
     fn requests(&self, query: RequestQuery) -> BoxFuture<'_, Result<RequestList>> {
-        Box::pin(async move { Ok(edge_queries::requests(self, query).await) })
+        Box::pin(super::requests::list(self, query))
     }
 
     fn explain<'a>(&'a self, id: &'a str) -> BoxFuture<'a, Result<Explanation>> {
-        Box::pin(edge_queries::explain(self, id))
+        Box::pin(super::requests::explain(self, id))
     }
 
     fn failures(&self, query: FailureQuery) -> BoxFuture<'_, Result<FailureList>> {

@@ -87,6 +87,7 @@ impl Api {
             proposer: Proposer::new(agreement.clone(), published.clone(), Arc::clone(&peers), clock),
             published: published.clone(),
             peers: Arc::clone(&peers),
+            requests: crate::requests::MeshRequests::new(None, 1 << 20, agreement.clone(), Arc::clone(&peers), clock),
             edges: Edges::new(Followers::default(), peers, agreement, clock),
             fleet: Arc::default(),
             usage: None,
@@ -640,7 +641,11 @@ async fn what_only_edges_know_is_an_error_that_says_where_to_ask() {
 #[tokio::test]
 async fn without_edges_there_are_no_requests_and_no_budgets() {
     let api = Api::start().await;
-    assert_eq!(api.get("/requests").await, json!({ "requests": [], "next_cursor": null, "oldest_ms": null, "missing": [] }));
+    let empty = json!({
+        "requests": [], "next_cursor": null, "oldest_ms": null, "whole_since_ms": null, "sampled": false, "omitted": 0, "missing": [],
+    });
+    assert_eq!(api.get("/requests").await, empty);
+    assert_eq!(code(&api.call(Method::GET, "/admin/v1/requests?sort=duration&cursor=7", VIEWER, None).await), (400, "bad_request"));
     assert_eq!(api.get("/budgets?workspace=w").await, json!({ "budgets": [], "users": [], "missing": [] }));
     assert_eq!(code(&api.call(Method::GET, "/admin/v1/budgets", VIEWER, None).await), (400, "bad_request"));
     assert_eq!(code(&api.call(Method::GET, "/admin/v1/requests/gen-1/explain", VIEWER, None).await), (404, "not_found"));

@@ -305,6 +305,7 @@ pub(super) async fn erase(
     };
     let erasures: Vec<UsageErasure> = names.into_iter().map(erasure).collect();
     store(&admin)?.erase(erasures.clone()).await?;
+    admin.parts.requests.erase(erasures.clone()).await?;
     admin.record_erasures(erasures).await?;
     Ok(Json(Erased {
         audited: admin.note(&context, "erase the usage of an end user".to_owned()).await,

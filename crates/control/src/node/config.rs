@@ -65,6 +65,8 @@ pub struct ControlConfig {
     pub audit_archive: PathBuf,
     /// How much usage is kept.
     pub usage: UsageConfig,
+    /// The size limit of the list of requests.
+    pub requests_bytes: u64,
 }
 
 impl From<ControlNode> for ControlConfig {
@@ -106,6 +108,7 @@ impl From<ControlNode> for ControlConfig {
             bake: file.rollout.bake,
             audit_archive: file.audit_archive.unwrap_or_else(|| file.data_dir.join("audit")),
             usage: UsageConfig::from(&file.usage),
+            requests_bytes: file.usage.requests_bytes,
         }
     }
 }

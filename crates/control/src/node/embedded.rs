@@ -41,6 +41,8 @@ pub struct EmbeddedConfig {
     pub pepper: Option<SecretString>,
     /// How long usage totals are kept.
     pub retention: Retention,
+    /// The size limit of the list of requests.
+    pub requests_bytes: u64,
     /// The providers that can be added with nothing but a provider credential.
     pub providers: Vec<OfferedProvider>,
 }
@@ -64,7 +66,7 @@ impl EmbeddedNode {
     /// # Errors
     /// See [`NodeError`]; nothing runs then.
     pub async fn start(config: EmbeddedConfig, services: NodeServices) -> Result<Self, NodeError> {
-        let EmbeddedConfig { directory, region, admin, tokens, clients, keyring, pepper, retention, providers } = config;
+        let EmbeddedConfig { directory, region, admin, tokens, clients, keyring, pepper, retention, requests_bytes, providers } = config;
         let admin_address = admin.local_addr().map_err(|source| NodeError::Listener { what: "admin", source })?;
         let mut dialer = InMemoryDialer::default();
         let raft = dialer.listen(RAFT_ADDRESS);
@@ -105,6 +107,7 @@ impl EmbeddedNode {
             pepper,
             bake: BAKE,
             usage: UsageConfig { retention, ..UsageConfig::default() },
+            requests_bytes,
         };
         let node = Node::start_on(connections, config, services, Some(Embedded { providers })).await?;
         Ok(Self { node, dial })

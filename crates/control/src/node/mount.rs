@@ -5,6 +5,7 @@ use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
 
 use tidegate_proto::v1::relay_server::RelayServer;
+use tidegate_proto::v1::request_store_server::RequestStoreServer;
 use tidegate_proto::v1::shares_server::SharesServer;
 use tidegate_proto::v1::sync_server::SyncServer;
 use tidegate_proto::v1::usage_store_server::UsageStoreServer;
@@ -17,6 +18,7 @@ use tonic::server::NamedService;
 use super::relay_service::RelayService;
 use crate::health::fleet::FleetService;
 use crate::node::sync_service::SyncService;
+use crate::requests::MeshRequests;
 use crate::usage::MeshUsage;
 use crate::usage::shares::ShareService;
 
@@ -57,6 +59,7 @@ pub(super) struct Mounted {
     pub(super) sync: SyncServer<SyncService>,
     pub(super) shares: SharesServer<ShareService>,
     pub(super) usage: UsageStoreServer<MeshUsage>,
+    pub(super) requests: RequestStoreServer<MeshRequests>,
     /// Empty until the node has a place in a cluster.
     pub(super) fleet: Arc<OnceLock<FleetService>>,
 }
@@ -79,6 +82,9 @@ impl Mounted {
         if name == UsageStoreServer::<MeshUsage>::NAME {
             return self.usage.call(request);
         }
+        if name == RequestStoreServer::<MeshRequests>::NAME {
+            return self.requests.call(request);
+        }
         match self.fleet.get() {
             Some(fleet) if name == tidegate_proto::v1::fleet_server::FleetServer::<FleetService>::NAME => fleet.grpc().call(request),
             Some(_) | None => Box::pin(async { Ok(tonic::Status::unimplemented("not served here").into_http()) }),
@@ -91,11 +97,16 @@ impl Mounted {
 pub(super) struct ForEdges {
     pub(super) sync: SyncServer<SyncService>,
     pub(super) usage: UsageStoreServer<MeshUsage>,
+    pub(super) requests: RequestStoreServer<MeshRequests>,
 }
 
 impl ForEdges {
     fn call(&mut self, request: Request) -> Responding {
-        if service_of(&request) == UsageStoreServer::<MeshUsage>::NAME { self.usage.call(request) } else { self.sync.call(request) }
+        match service_of(&request) {
+            UsageStoreServer::<MeshUsage>::NAME => self.usage.call(request),
+            RequestStoreServer::<MeshRequests>::NAME => self.requests.call(request),
+            _ => self.sync.call(request),
+        }
     }
 }
 

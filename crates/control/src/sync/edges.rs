@@ -138,11 +138,6 @@ impl Edges {
         (results, unreachable)
     }
 
-    /// The number of edges of the mesh, if all nodes have as many as this one.
-    pub(crate) fn estimated_count(&self) -> usize {
-        self.followers.len().max(1) * self.agreement.status().members.len().max(1)
-    }
-
     /// Waits until the edges of this node are as `holds` wants them, for at most `limit`. Returns them as they are then.
     pub(crate) async fn here_when(&self, limit: Duration, holds: impl Fn(&[EdgeStatus]) -> bool) -> Vec<EdgeStatus> {
         let deadline = Instant::now() + limit;

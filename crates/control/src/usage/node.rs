@@ -47,7 +47,7 @@ impl Default for UsageConfig {
 
 impl From<&UsageSettings> for UsageConfig {
     fn from(settings: &UsageSettings) -> Self {
-        let UsageSettings { max_bytes, buffer_bytes, keep_hours, keep_days } = *settings;
+        let UsageSettings { max_bytes, buffer_bytes, keep_hours, keep_days, .. } = *settings;
         Self { max_bytes, retention: retention(keep_hours, keep_days), buffer_bytes }
     }
 }

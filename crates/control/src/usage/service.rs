@@ -144,7 +144,7 @@ impl UsageStore for MeshUsage {
 }
 
 /// The caller's certificate, which must be of this role. Where there are no certificates, only the listener's address protects the service.
-fn admit<T>(request: &Request<T>, role: Role) -> Result<Option<&MeshName>, Status> {
+pub(crate) fn admit<T>(request: &Request<T>, role: Role) -> Result<Option<&MeshName>, Status> {
     match request.extensions().get::<Peer>().and_then(|peer| peer.name.as_ref()) {
         Some(name) if name.role() != role => Err(Status::permission_denied(format!("{name} may not make this call"))),
         name => Ok(name),

@@ -5,7 +5,6 @@
 mod budgets;
 mod connection;
 mod health;
-mod journal;
 mod queries;
 mod requests;
 mod shares;
@@ -19,11 +18,11 @@ use std::sync::Arc;
 use tidegate_admin::Permission::{Public, Read};
 use tidegate_admin::operations::OpsResult;
 use tidegate_admin::read::{
-    self, Activity, BatchList, BudgetList, CapacityReport, Consumer, CounterQuery, ExperimentList, Explanation, FailedQuery, FailureList,
-    FailureQuery, FileList, Health, Model, ModelEndpoint, ModelList, Owner, ReadSource, RequestId, RequestList, RequestQuery, UptimeQuery,
-    UptimeReport, UsageQuery, UsageReport,
+    self, Activity, BatchList, BudgetList, CapacityReport, Consumer, CounterQuery, ExperimentList, Explanation, FailureList, FailureQuery,
+    FileList, Health, Model, ModelEndpoint, ModelList, Owner, ReadSource, RequestId, RequestList, RequestQuery, UptimeQuery, UptimeReport,
+    UsageQuery, UsageReport,
 };
-use tidegate_admin::{AdminError, Json, Path, Query, Result, Routes, State};
+use tidegate_admin::{Json, Path, Query, Result, Routes, State};
 use tidegate_ledger::{Period, Row};
 use tidegate_routing::{EndpointId, EndpointIndex};
 use tidegate_runtime::BoxFuture;
@@ -86,12 +85,6 @@ impl EdgeSource {
     /// The first period that is kept, if those rows may lack deleted usage from before it.
     pub fn usage_deleted_before(&self, query: &UsageQuery) -> Result<Option<Period>> {
         usage::deleted_before(&self.shared, query)
-    }
-
-    /// The newest failed requests, with only what may be stored away from this edge.
-    #[must_use]
-    pub fn failed_requests(&self, query: FailedQuery) -> Vec<Explanation> {
-        requests::failed(&self.shared, query)
     }
 
     /// Every limit that applies to these API keys, with their own counters.
@@ -182,20 +175,11 @@ impl ReadSource for EdgeSource {
     }
 
     fn requests(&self, query: RequestQuery) -> BoxFuture<'_, Result<RequestList>> {
-        Box::pin(async move {
-            let shared = Arc::clone(&self.shared);
-            let listed = tidegate_runtime::spawn_blocking(move || requests::list(&shared, &query)).await;
-            listed.map_err(|error| AdminError::unavailable("internal", format!("the requests could not be listed: {error}")))
-        })
+        Box::pin(requests::list(&self.shared, query))
     }
 
     fn explain<'a>(&'a self, id: &'a str) -> BoxFuture<'a, Result<Explanation>> {
-        Box::pin(async move {
-            match requests::explain(&self.shared, id) {
-                Ok(found) => Ok(found),
-                Err(unknown) => journal::explain(&self.shared, id.to_owned()).await?.ok_or(unknown),
-            }
-        })
+        Box::pin(requests::explain(&self.shared, id))
     }
 
     fn failures(&self, query: FailureQuery) -> BoxFuture<'_, Result<FailureList>> {

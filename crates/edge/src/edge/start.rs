@@ -47,9 +47,10 @@ use crate::records::errors::Errors;
 use crate::records::failovers::Detours;
 use crate::records::failures::Failures;
 use crate::records::generations::Generations;
+use crate::records::list::{self, List};
 use crate::records::missing_models::Missed;
 use crate::records::notes::Notes;
-use crate::records::rejections::Rejections;
+use crate::records::remarks::PendingRemarks;
 use crate::records::tools::Tools;
 use crate::shared::{ClientAccess, ControlLinkState, HealthState, Load, Records, Shared, Spend};
 use crate::spend::share_link::ShareLink;
@@ -145,7 +146,8 @@ impl Edge {
                 content: ContentSink::open(config.ledger.content.as_ref(), config.ledger.queue.content, metrics.content_dropped.clone())?,
                 access_log: AccessLog::open(&config.access_log, metrics.access_log_dropped.clone())?,
                 generations: Arc::new(Generations::new(config.generations_kept, config.generations_ttl)),
-                rejections: Rejections::default(),
+                list: link.map_or_else(|| List::own(&config.ledger), |link| List::Mesh { edge: link.edge.clone() }),
+                remarks: PendingRemarks::default(),
                 failures: Failures::default(),
                 errors: Errors::default(),
                 detours: Detours::default(),
@@ -181,6 +183,7 @@ impl Edge {
         if let Some((link, services)) = following {
             beside.follow(link, services, &writers.passing_on);
         }
+        writers.passing_on.spawn("request-list", list::run(Arc::clone(&shared), writers.passing_on.shutdown().clone()));
         beside.require_ledger();
         beside.contact_providers().await;
         beside.watch();

@@ -2,6 +2,7 @@
 
 mod external;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
@@ -31,6 +32,8 @@ pub(crate) struct Guard {
     redactor: Redactor,
     /// Why a service has blocked. It may quote the text, so only the client gets it.
     reason: Option<String>,
+    /// The number of findings whose actions the record of the request will have.
+    remarked: usize,
 }
 
 impl Guard {
@@ -43,7 +46,18 @@ impl Guard {
         let state = Arc::clone(state);
         let principal = Arc::clone(principal);
         let model = model.cloned().unwrap_or_default();
-        Some(Box::new(Self { worker, state, principal, id: Arc::clone(id), client, model, guardrails, redactor, reason: None }))
+        Some(Box::new(Self {
+            worker,
+            state,
+            principal,
+            id: Arc::clone(id),
+            client,
+            model,
+            guardrails,
+            redactor,
+            reason: None,
+            remarked: 0,
+        }))
     }
 
     /// Rejects a request that must stay in a region which a service is not in. `on_error` has no say: a client could otherwise switch a
@@ -60,14 +74,14 @@ impl Guard {
     pub(crate) async fn scan_request(&mut self, texts: &mut Texts) -> Result<(), EdgeError> {
         self.check_token_ids(texts)?;
         self.scan(texts, |guardrails| &guardrails.requests).await;
-        self.verdict()
+        self.conclude()
     }
 
     /// Edits a whole response. Services come first, so that they see placeholders.
     pub(crate) async fn check_response(&mut self, texts: &mut Texts) -> Result<(), EdgeError> {
         self.ask_services(texts, Direction::Response).await?;
         self.scan(texts, |guardrails| &guardrails.responses).await;
-        self.verdict()
+        self.conclude()
     }
 
     /// No guardrail can read token IDs. One that reports counts them, and any other rejects them.
@@ -82,6 +96,7 @@ impl Guard {
             "The guardrail `{guardrail}` blocked the request, because it cannot read the token IDs in `{path}`. Send text instead. \
              In LangChain's `OpenAIEmbeddings`, set `check_embedding_ctx_length=False`."
         );
+        self.remark();
         Err(blocked(message))
     }
 
@@ -123,7 +138,7 @@ impl Guard {
                     return Err(EdgeError::Policy { error_type: ErrorType::ProviderOverloaded, reason: "guardrail_unavailable", message });
                 }
             }
-            self.verdict()?;
+            self.conclude()?;
         }
         Ok(())
     }
@@ -149,7 +164,7 @@ impl Guard {
         let bytes = chunk.map_or(filter.waiting_bytes(), Bytes::len);
         if bytes < LONG_SCAN {
             filter_events(filter, chunk, &self.guardrails.responses, &mut self.redactor, out)?;
-            return self.verdict();
+            return self.conclude();
         }
         // Nothing reads the stand-in: the filter comes back, or the stream is dropped.
         let mut taken = std::mem::replace(
@@ -165,7 +180,7 @@ impl Guard {
             (filter_events(&mut taken, chunk.as_ref(), &guardrails.responses, &mut redactor, &mut ready), taken, redactor, ready)
         }))
         .await;
-        filtered.and_then(|()| self.verdict())
+        filtered.and_then(|()| self.conclude())
     }
 
     /// The error for a response that cannot be checked.
@@ -181,7 +196,7 @@ impl Guard {
             id: &self.id,
             principal: Some(&self.principal),
             model: &self.model,
-            retention: Retention::Anywhere,
+            retention: Retention::OnThisEdge,
             is_impatient: false,
         };
         self.worker.shared.count_failure(&request, error, fault);
@@ -191,6 +206,23 @@ impl Guard {
     pub(crate) fn summary(&self) -> Option<String> {
         let each = |finding: &Finding| format!("{}/{}={}", finding.guardrail, finding.detector, finding.action.as_str());
         self.redactor.findings().iter().take(MAX_LISTED).map(each).reduce(|list, one| format!("{list}, {one}"))
+    }
+
+    /// Ends a check.
+    fn conclude(&mut self) -> Result<(), EdgeError> {
+        self.remark();
+        self.verdict()
+    }
+
+    /// Notes the actions of new findings now, because the record can be written before this guard is dropped.
+    fn remark(&mut self) {
+        let findings = self.redactor.findings();
+        if findings.len() > self.remarked {
+            self.remarked = findings.len();
+            let actions: BTreeSet<Action> = findings.iter().map(|finding| finding.action).collect();
+            let actions = actions.into_iter().map(Action::as_str).collect();
+            self.worker.shared.records.remarks.edit(&self.id, |remarks| remarks.guardrail_actions = actions);
+        }
     }
 
     fn verdict(&self) -> Result<(), EdgeError> {
@@ -233,7 +265,7 @@ impl Drop for Guard {
         for finding @ Finding { guardrail, detector, action, direction, values } in self.redactor.findings() {
             self.worker.shared.metrics.finding(finding);
             let note = format!("guardrail {guardrail}: {values} × {detector} in the {}, action {}", direction.as_str(), action.as_str());
-            self.worker.shared.records.notes.add_with(&self.id, note, Some(*action));
+            self.worker.shared.records.notes.add(&self.id, note);
         }
         if let Err(blocked) = self.verdict() {
             security::denied(self.client, Some(&self.principal), Some(&self.model), &self.id, &blocked.plain_fault(false));

@@ -115,7 +115,8 @@ impl ModelRequest<'_> {
     #[cold]
     pub(super) fn rejected(&self, error: EdgeError, id: &mut Arc<str>) -> EdgeError {
         id.clone_from(&self.arrived.id);
-        self.worker.shared.rejected(&self.arrived, Some(&self.principal), self.call.model(), &error);
+        let user = end_user(&self.account, &self.head.fields, Some(&self.call));
+        self.worker.shared.rejected_for(user.as_deref(), &self.arrived, Some(&self.principal), self.call.model(), &error);
         error
     }
 
@@ -153,6 +154,7 @@ impl ModelRequest<'_> {
     /// Gives the request another id, before anything is reserved under it.
     fn rename(&mut self, id: Arc<str>) {
         self.worker.shared.records.notes.rename(&self.arrived.id, &id);
+        self.worker.shared.records.remarks.rename(&self.arrived.id, &id);
         self.filter.iter_mut().for_each(|filter| filter.id = Arc::clone(&id));
         self.arrived.id = id;
     }

@@ -1,58 +1,51 @@
 //! The messages of the latest failed requests. A provider's message can have secrets and parts of the prompt, so it is masked and cut before
-//! it is kept. It stays in memory unless the request's content is stored too.
+//! it is kept. It stays in memory.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, LazyLock};
 
 use parking_lot::Mutex;
-use tidegate_admin::read::{FailureCause, RequestError};
+use tidegate_admin::read::RequestError;
 use tidegate_guardrails::{Action, Builtin, Detector, Redactor, Rule, Scanner};
 
 use crate::context::Retention;
 use crate::error::QUOTE;
 
-/// Oldest first.
+/// Oldest first, each with the ID of its request.
 #[derive(Default)]
-pub(crate) struct Errors(Mutex<VecDeque<Arc<KeptError>>>);
-
-pub(crate) struct KeptError {
-    pub(crate) id: Arc<str>,
-    pub(crate) failed_ms: u64,
-    pub(crate) cause: Option<FailureCause>,
-    pub(crate) messages: Messages,
-}
-
-pub(crate) struct Messages {
-    pub(crate) on_this_edge: RequestError,
-    /// The same, without what must not reach a disk or leave the region.
-    pub(crate) elsewhere: RequestError,
-}
+pub(crate) struct Errors(Mutex<VecDeque<(Arc<str>, RequestError)>>);
 
 impl Errors {
-    pub(crate) fn keep(&self, error: KeptError) {
-        let error = Arc::new(error);
+    pub(crate) fn keep(&self, id: &Arc<str>, error: RequestError) {
         let mut kept = self.0.lock();
         let _oldest = if kept.len() >= KEPT { kept.pop_front() } else { None };
-        kept.push_back(error);
+        kept.push_back((Arc::clone(id), error));
     }
 
-    pub(crate) fn all(&self) -> Vec<Arc<KeptError>> {
-        self.0.lock().iter().cloned().collect()
+    pub(crate) fn of(&self, id: &str) -> Option<RequestError> {
+        self.0.lock().iter().find(|(of, _)| **of == *id).map(|(_, error)| error.clone())
     }
 }
 
-impl Messages {
-    /// `message` is what the client got. It may be, or contain, the `providers`.
-    pub(crate) fn of(message: &str, providers: Option<&str>, retention: Retention) -> Self {
-        let message = message.split(QUOTE).next().unwrap_or_default();
-        let is_quoted = providers.is_some_and(|providers| message.contains(providers));
-        let own_words = RequestError { message: (!is_quoted).then(|| shortened(message).to_owned()), provider_message: None };
-        let on_this_edge = match providers.filter(|_| retention != Retention::Nowhere) {
-            Some(_) if is_quoted => RequestError { message: redacted(message), provider_message: None },
-            providers => RequestError { provider_message: providers.and_then(redacted), ..own_words.clone() },
-        };
-        Self { elsewhere: if retention == Retention::Anywhere { on_this_edge.clone() } else { own_words }, on_this_edge }
+/// What may be stored of the `message` that a client got. `None` if it is, or contains, the message of the provider.
+pub(crate) fn own_words<'a>(message: &'a str, providers: Option<&str>) -> Option<&'a str> {
+    let message = without_quote(message);
+    let is_quoted = providers.is_some_and(|providers| message.contains(providers));
+    (!is_quoted).then(|| shortened(message))
+}
+
+/// What this edge keeps in memory of both messages.
+pub(crate) fn messages(message: &str, providers: Option<&str>, retention: Retention) -> RequestError {
+    let own_words = own_words(message, providers).map(str::to_owned);
+    match (retention, own_words) {
+        (Retention::Nowhere, own_words) => RequestError { message: own_words, provider_message: None },
+        (Retention::OnThisEdge, None) => RequestError { message: redacted(without_quote(message)), provider_message: None },
+        (Retention::OnThisEdge, own_words) => RequestError { message: own_words, provider_message: providers.and_then(redacted) },
     }
+}
+
+fn without_quote(message: &str) -> &str {
+    message.split(QUOTE).next().unwrap_or_default()
 }
 
 /// With every built-in detector masking. Its placeholders are keyed at random, so that no guess of a value can be checked.
@@ -84,7 +77,7 @@ mod tests {
     fn the_words_of_a_provider_are_masked_and_cut() {
         let said = format!("no user ann@example.org {}", "ö".repeat(400));
         for (client_got, is_passed_on) in [(said.as_str(), true), ("The provider returned an error", false)] {
-            let RequestError { message, provider_message } = Messages::of(client_got, Some(&said), Retention::Anywhere).elsewhere;
+            let RequestError { message, provider_message } = messages(client_got, Some(&said), Retention::OnThisEdge);
             assert_eq!(provider_message.is_none(), is_passed_on);
             let kept = provider_message.or(message).unwrap();
             assert!(kept.starts_with("no user ") && !kept.contains("ann@") && (499..=500).contains(&kept.len()), "{kept}");
@@ -94,15 +87,12 @@ mod tests {
     #[test]
     fn they_are_kept_only_where_the_request_allows() {
         let has_them = |error: &RequestError| format!("{error:?}").contains("prompt");
-        for (retention, expected) in
-            [(Retention::Anywhere, [true, true]), (Retention::OnThisEdge, [true, false]), (Retention::Nowhere, [false; 2])]
-        {
-            for client_got in ["bad prompt", "The provider returned an error"] {
-                let Messages { on_this_edge, elsewhere } = Messages::of(client_got, Some("bad prompt"), retention);
-                assert_eq!([&on_this_edge, &elsewhere].map(has_them), expected, "{retention:?} {client_got}");
-                assert!(elsewhere.message.is_some() || client_got == "bad prompt");
+        for (retention, is_kept) in [(Retention::OnThisEdge, true), (Retention::Nowhere, false)] {
+            for (client_got, is_own) in [("bad prompt", false), ("The provider returned an error", true)] {
+                assert_eq!(has_them(&messages(client_got, Some("bad prompt"), retention)), is_kept, "{retention:?} {client_got}");
+                assert_eq!(own_words(client_got, Some("bad prompt")), is_own.then_some(client_got));
             }
         }
-        assert!(!has_them(&Messages::of(&format!("Blocked{QUOTE}the prompt"), None, Retention::Anywhere).on_this_edge));
+        assert!(!has_them(&messages(&format!("Blocked{QUOTE}the prompt"), None, Retention::OnThisEdge)));
     }
 }

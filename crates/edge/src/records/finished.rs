@@ -3,7 +3,7 @@
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
-use tidegate_journal::entry::{Attempt, Record};
+use tidegate_journal::entry::{Attempt, Record, Remarks};
 use tidegate_ledger::{Addend, ApiType, Ending, RESPONSE_CACHE};
 use tidegate_routing::{AttemptEnd, AttemptPlan, Decision, Timestamp};
 use tidegate_runtime::telemetry::TraceContext;
@@ -67,7 +67,7 @@ impl<'a> Finished<'a> {
     }
 
     /// The record for the journal and for `GET /generation`.
-    pub(crate) fn record(&self) -> Record<'a> {
+    pub(crate) fn record(&self, remarks: Option<&'a Remarks>) -> Record<'a> {
         let context = self.context;
         let facts = self.facts;
         let bill = self.bill;
@@ -119,7 +119,8 @@ impl<'a> Finished<'a> {
             client_address: context.arrived.client.recorded(),
             external_user: context.user.as_deref(),
             preset_id: context.preset.as_deref(),
-            attempts: self.attempts.iter().map(|note| attempt(context, note)).collect(),
+            attempts: self.attempts.iter().map(|note| attempt(context, note, self.times.received)).collect(),
+            remarks,
         }
     }
 }
@@ -142,7 +143,7 @@ pub(crate) fn serving_attempt(attempts: &[AttemptNote]) -> Option<&AttemptNote> 
     attempts.iter().rfind(|note| note.end != AttemptEnd::OverLimit).or(attempts.last())
 }
 
-fn attempt<'a>(context: &'a RequestContext, note: &'a AttemptNote) -> Attempt<'a> {
+fn attempt<'a>(context: &'a RequestContext, note: &'a AttemptNote, received: Timestamp) -> Attempt<'a> {
     let target = context.state.target(note.plan.endpoint);
     Attempt {
         number: note.plan.number,
@@ -155,6 +156,8 @@ fn attempt<'a>(context: &'a RequestContext, note: &'a AttemptNote) -> Attempt<'a
         // That of an error is for operators, like the rest of what the provider said.
         upstream_id: note.upstream_id.as_deref().filter(|_| note.status.is_none_or(|status| status < 300)),
         is_byok: context.state.is_own_key(note.plan.credential),
+        sent_us: micros(note.sent - received),
+        duration_us: micros(note.duration).max(1),
     }
 }
 

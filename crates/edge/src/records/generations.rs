@@ -61,19 +61,6 @@ impl Generations {
         slot.as_ref().filter(|packed| packed.is(id) && now - packed.ended < self.ttl).cloned()
     }
 
-    /// The ids of the finished generations among the latest `most`, in no order.
-    pub(crate) fn ids(&self, most: u64, now: Timestamp) -> Vec<String> {
-        let next = self.next.load(Ordering::Relaxed);
-        let slots = self.slots.len() as u64;
-        let id = |number: u64| {
-            let slot = self.slots[(number % slots) as usize].lock();
-            let id = slot.as_ref().filter(|packed| now - packed.ended < self.ttl)?.id;
-            drop(slot);
-            std::str::from_utf8(&id).ok().map(str::to_owned)
-        };
-        (next.saturating_sub(slots.min(most))..next).filter_map(id).collect()
-    }
-
     /// The slot that `id` names; for an id that was not made here, any slot or none: the generation there has another id.
     fn slot(&self, id: &str) -> Option<usize> {
         let digits = id.as_bytes().last_chunk::<SLOT_DIGITS>()?;

@@ -17,8 +17,9 @@ use crate::active_config::state::RoutingState;
 use crate::context::{Arrived, Retention};
 use crate::error::{EdgeError, Fault};
 use crate::metrics::{RequestCounts, first_token_bounds_ms};
-use crate::records::errors::{KeptError, Messages};
+use crate::records::errors;
 use crate::records::failures::{Client, MINUTE_MS, Unserved};
+use crate::records::rejection::Rejection;
 
 /// A request that ends with an error.
 pub(crate) struct Failed<'a> {
@@ -35,13 +36,27 @@ impl Shared {
     /// Records a request that was rejected. `principal` and `model` are absent if that happened before they were known.
     #[cold]
     pub(crate) fn rejected(&self, arrived: &Arrived, principal: Option<&Principal>, model: Option<&str>, error: &EdgeError) {
+        self.rejected_for(None, arrived, principal, model, error);
+    }
+
+    /// The same for a request whose end `user` may be known.
+    #[cold]
+    pub(crate) fn rejected_for(
+        &self,
+        user: Option<&str>,
+        arrived: &Arrived,
+        principal: Option<&Principal>,
+        model: Option<&str>,
+        error: &EdgeError,
+    ) {
         let fault = match error {
             // The client's message has its address, which a record has only if the operator wants that.
             EdgeError::Auth(failure @ AuthFailure::Address(_)) => Fault::of(ErrorType::PermissionDenied, failure.message()),
             _ => error.plain_fault(false),
         };
         let cause = self.cause_of(error, &fault);
-        self.records.rejections.keep(arrived, principal, model, &fault, cause);
+        let message = errors::own_words(fault.message(), error.provider_message());
+        Rejection { arrived, principal, model, user, fault: &fault, message, cause }.record(self);
         super::spans::export_rejection(self, arrived, principal, model, &fault);
         if super::security::is_denial(error, &fault, principal) {
             super::security::denied(arrived.client, principal, model, &arrived.id, &fault);
@@ -53,7 +68,7 @@ impl Shared {
         // The request's own policy may not be known yet.
         let request =
             Failed { id: &arrived.id, principal, model: model.unwrap_or_default(), retention: Retention::Nowhere, is_impatient: false };
-        self.count_failure(&request, error, &fault);
+        self.count_unserved(&request, error, &fault, cause);
         if fault.status >= 500 || cause == FailureCause::NoEndpoint {
             let mut facets =
                 Facets { model: self.known_model(request.model, error).into(), region: Arc::clone(&self.region), ..Facets::default() };
@@ -70,16 +85,19 @@ impl Shared {
     #[cold]
     pub(crate) fn count_failure(&self, request: &Failed<'_>, error: &EdgeError, fault: &Fault) {
         let cause = self.cause_of(error, fault).filter(|cause| *cause != FailureCause::Timeout || !request.is_impatient);
-        // Consoles write what may leave this edge to their disks.
-        let stores_content = request.principal.is_some_and(|principal| self.archives(principal));
-        let retention = match request.retention {
-            Retention::Anywhere if !stores_content => Retention::OnThisEdge,
-            retention => retention,
-        };
-        let messages = Messages::of(fault.message(), error.provider_message(), retention);
+        self.records.errors.keep(request.id, errors::messages(fault.message(), error.provider_message(), request.retention));
+        let message = errors::own_words(fault.message(), error.provider_message()).unwrap_or_default().to_owned();
+        self.records.remarks.edit(request.id, |remarks| {
+            remarks.failure_cause = cause.map_or("", |cause| FailureCause::LABELS[cause as usize]);
+            remarks.error_message = message;
+        });
+        if let Some(cause) = cause {
+            self.count_unserved(request, error, fault, cause);
+        }
+    }
+
+    fn count_unserved(&self, request: &Failed<'_>, error: &EdgeError, fault: &Fault, cause: FailureCause) {
         let now_ms = self.clock.unix_millis();
-        self.records.errors.keep(KeptError { id: Arc::clone(request.id), failed_ms: now_ms, cause, messages });
-        let Some(cause) = cause else { return };
         let kind = FailureKind {
             cause,
             region: self.region.to_string(),

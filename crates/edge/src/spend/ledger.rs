@@ -9,6 +9,7 @@
 //! the same, so that quotas stay right while records are lost.
 
 mod batch;
+mod listing;
 mod pending_settlements;
 mod reservation;
 mod writer;

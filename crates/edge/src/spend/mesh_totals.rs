@@ -64,10 +64,16 @@ impl MeshTotals {
 
     /// A client, and the cluster that its calls must name.
     pub(crate) fn client(&self) -> Result<(UsageStoreClient<Channel>, String), Status> {
+        let (channel, cluster_id) = self.channel()?;
+        Ok((UsageStoreClient::new(channel).max_decoding_message_size(LARGEST_RESPONSE), cluster_id))
+    }
+
+    /// The connection, and the cluster that calls over it must name.
+    pub(crate) fn channel(&self) -> Result<(Channel, String), Status> {
         let cluster_id = self.cluster_id.borrow().clone();
         let channel = self.channel.load_full().filter(|_| !cluster_id.is_empty());
         let channel = channel.ok_or_else(|| Status::unavailable("no control node was reached yet"))?;
-        Ok((UsageStoreClient::new(Channel::clone(&channel)).max_decoding_message_size(LARGEST_RESPONSE), cluster_id))
+        Ok((Channel::clone(&channel), cluster_id))
     }
 
     /// The rows for each question of a client, with what this edge has served since its last report.

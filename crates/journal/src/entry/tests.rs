@@ -40,6 +40,7 @@ fn parts(record: &Generation) -> Record<'_> {
         external_user: record.external_user.as_deref(),
         preset_id: record.preset_id.as_deref(),
         attempts: record.attempts.iter().map(parts_of_attempt).collect(),
+        remarks: None,
     }
 }
 
@@ -54,6 +55,8 @@ fn parts_of_attempt(attempt: &AttemptRecord) -> Attempt<'_> {
         latency_us: attempt.latency_us,
         upstream_id: attempt.upstream_id.as_deref(),
         is_byok: attempt.is_byok,
+        sent_us: 0,
+        duration_us: 0,
     }
 }
 
@@ -64,6 +67,22 @@ fn read_straight(record: &Generation, reservation: &[u8], attempt: &[u8]) -> v1:
     let entry = v1::JournalEntry::decode(bytes.as_slice()).unwrap().entry;
     let Some(v1::journal_entry::Entry::Ended(read)) = entry else { panic!("{entry:?}") };
     read
+}
+
+#[test]
+fn remarks_and_the_times_of_attempts_are_read_by_the_generated_code() {
+    let generation = made_here(record());
+    let remarks = Remarks { failure_cause: "timeout", guardrail_actions: vec!["mask", "block"], error_message: "too late".to_owned() };
+    let mut record = Record { remarks: Some(&remarks), ..parts(&generation) };
+    record.attempts[0].sent_us = 300;
+    record.attempts[0].duration_us = 7_000;
+    let mut bytes = Vec::new();
+    ended(&record, &[], &[], &mut bytes);
+
+    let Some(v1::journal_entry::Entry::Ended(read)) = crate::segment::decode(&bytes) else { panic!("no record") };
+    assert_eq!((&*read.failure_cause, &*read.error_message), ("timeout", "too late"));
+    assert_eq!(read.guardrail_actions, ["mask", "block"]);
+    assert_eq!((read.attempts[0].sent_us, read.attempts[0].duration_us), (300, 7_000));
 }
 
 #[test]

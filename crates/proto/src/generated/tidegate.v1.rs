@@ -2661,7 +2661,7 @@ impl OverrideAction {
 /// What stands in the journal of an edge, one after the other. Entries are only ever appended.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct JournalEntry {
-    #[prost(oneof = "journal_entry::Entry", tags = "1, 2, 3, 4")]
+    #[prost(oneof = "journal_entry::Entry", tags = "1, 2, 3, 4, 5")]
     pub entry: ::core::option::Option<journal_entry::Entry>,
 }
 /// Nested message and enum types in `JournalEntry`.
@@ -2676,6 +2676,9 @@ pub mod journal_entry {
         Ended(super::GenerationRecord),
         #[prost(message, tag = "4")]
         Holding(super::Holding),
+        /// A request that was rejected before any attempt. Its `ending` is `rejected`, and it counts in no totals.
+        #[prost(message, tag = "5")]
+        Rejected(super::GenerationRecord),
     }
 }
 /// A request reserved something and is about to be sent to a provider.
@@ -2854,6 +2857,18 @@ pub struct GenerationRecord {
     /// The IP address of the client, 4 or 16 bytes; empty if it is unknown or not recorded.
     #[prost(bytes = "bytes", tag = "46")]
     pub client_address: ::prost::bytes::Bytes,
+    /// Why it failed, unless its client has caused that.
+    #[prost(string, tag = "47")]
+    pub failure_cause: ::prost::alloc::string::String,
+    /// What guardrails did about their findings.
+    #[prost(string, repeated, tag = "48")]
+    pub guardrail_actions: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The HTTP status of a rejected request.
+    #[prost(uint32, tag = "49")]
+    pub status: u32,
+    /// The error message that the client got, unless it has the words of a provider.
+    #[prost(string, tag = "50")]
+    pub error_message: ::prost::alloc::string::String,
 }
 /// One line of a generation's invoice.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2894,6 +2909,12 @@ pub struct AttemptRecord {
     pub upstream_id: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(bool, tag = "10")]
     pub own_key: bool,
+    /// From the arrival of the request.
+    #[prost(uint64, tag = "11")]
+    pub sent_us: u64,
+    /// From sending it to its end. 0 in records of versions that did not note it.
+    #[prost(uint64, tag = "12")]
+    pub duration_us: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Usage {
@@ -8930,6 +8951,576 @@ pub mod raft_server {
     /// Generated gRPC service name
     pub const SERVICE_NAME: &str = "tidegate.v1.Raft";
     impl<T> tonic::server::NamedService for RaftServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RequestUpload {
+    #[prost(string, tag = "1")]
+    pub cluster_id: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub edge: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "3")]
+    pub requests: ::prost::alloc::vec::Vec<GenerationRecord>,
+    #[prost(message, repeated, tag = "4")]
+    pub omitted: ::prost::alloc::vec::Vec<OmittedRequests>,
+}
+/// Requests that are not listed, because too many arrived.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct OmittedRequests {
+    /// Of their arrival, since 1970.
+    #[prost(uint64, tag = "1")]
+    pub minute: u64,
+    /// As in `tidegate_history::requests::Class`.
+    #[prost(uint32, tag = "2")]
+    pub class: u32,
+    #[prost(uint64, tag = "3")]
+    pub count: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RequestsAdded {
+    /// What the node has omitted of this upload. The edge then sends fewer requests of these minutes and classes.
+    #[prost(message, repeated, tag = "1")]
+    pub omitted: ::prost::alloc::vec::Vec<OmittedRequests>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RequestSearch {
+    #[prost(string, tag = "1")]
+    pub cluster_id: ::prost::alloc::string::String,
+    /// Only the requests of this edge; empty for those of all.
+    #[prost(string, tag = "2")]
+    pub edge: ::prost::alloc::string::String,
+    /// `tidegate_history::requests::Search`.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub json: ::prost::bytes::Bytes,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RequestsFound {
+    /// `tidegate_history::requests::Found`.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub json: ::prost::bytes::Bytes,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RequestErasures {
+    #[prost(string, tag = "1")]
+    pub cluster_id: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "2")]
+    pub erasures: ::prost::alloc::vec::Vec<UsageErasure>,
+}
+/// Generated client implementations.
+pub mod request_store_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+        clippy::double_must_use,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// The list of single requests. Each control node stores those that its edges send, and a search goes to all nodes.
+    #[derive(Debug, Clone)]
+    pub struct RequestStoreClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl RequestStoreClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> RequestStoreClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> RequestStoreClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            RequestStoreClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// From edges. A request that the node has already is ignored.
+        pub async fn add(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RequestUpload>,
+        ) -> std::result::Result<tonic::Response<super::RequestsAdded>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tidegate.v1.RequestStore/Add",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tidegate.v1.RequestStore", "Add"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// From edges: searches the caller's own requests on all nodes.
+        pub async fn search_own(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RequestSearch>,
+        ) -> std::result::Result<tonic::Response<super::RequestsFound>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tidegate.v1.RequestStore/SearchOwn",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tidegate.v1.RequestStore", "SearchOwn"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// From control nodes: searches the requests on this node.
+        pub async fn search(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RequestSearch>,
+        ) -> std::result::Result<tonic::Response<super::RequestsFound>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tidegate.v1.RequestStore/Search",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tidegate.v1.RequestStore", "Search"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// From control nodes: applies the caller's erasures, and returns those of this node.
+        pub async fn erase(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RequestErasures>,
+        ) -> std::result::Result<
+            tonic::Response<super::RequestErasures>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tidegate.v1.RequestStore/Erase",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tidegate.v1.RequestStore", "Erase"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod request_store_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+        clippy::double_must_use,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with RequestStoreServer.
+    #[async_trait]
+    pub trait RequestStore: std::marker::Send + std::marker::Sync + 'static {
+        /// From edges. A request that the node has already is ignored.
+        async fn add(
+            &self,
+            request: tonic::Request<super::RequestUpload>,
+        ) -> std::result::Result<tonic::Response<super::RequestsAdded>, tonic::Status>;
+        /// From edges: searches the caller's own requests on all nodes.
+        async fn search_own(
+            &self,
+            request: tonic::Request<super::RequestSearch>,
+        ) -> std::result::Result<tonic::Response<super::RequestsFound>, tonic::Status>;
+        /// From control nodes: searches the requests on this node.
+        async fn search(
+            &self,
+            request: tonic::Request<super::RequestSearch>,
+        ) -> std::result::Result<tonic::Response<super::RequestsFound>, tonic::Status>;
+        /// From control nodes: applies the caller's erasures, and returns those of this node.
+        async fn erase(
+            &self,
+            request: tonic::Request<super::RequestErasures>,
+        ) -> std::result::Result<tonic::Response<super::RequestErasures>, tonic::Status>;
+    }
+    /// The list of single requests. Each control node stores those that its edges send, and a search goes to all nodes.
+    #[derive(Debug)]
+    pub struct RequestStoreServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> RequestStoreServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for RequestStoreServer<T>
+    where
+        T: RequestStore,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/tidegate.v1.RequestStore/Add" => {
+                    #[allow(non_camel_case_types)]
+                    struct AddSvc<T: RequestStore>(pub Arc<T>);
+                    impl<
+                        T: RequestStore,
+                    > tonic::server::UnaryService<super::RequestUpload> for AddSvc<T> {
+                        type Response = super::RequestsAdded;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RequestUpload>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as RequestStore>::add(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = AddSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tidegate.v1.RequestStore/SearchOwn" => {
+                    #[allow(non_camel_case_types)]
+                    struct SearchOwnSvc<T: RequestStore>(pub Arc<T>);
+                    impl<
+                        T: RequestStore,
+                    > tonic::server::UnaryService<super::RequestSearch>
+                    for SearchOwnSvc<T> {
+                        type Response = super::RequestsFound;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RequestSearch>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as RequestStore>::search_own(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SearchOwnSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tidegate.v1.RequestStore/Search" => {
+                    #[allow(non_camel_case_types)]
+                    struct SearchSvc<T: RequestStore>(pub Arc<T>);
+                    impl<
+                        T: RequestStore,
+                    > tonic::server::UnaryService<super::RequestSearch>
+                    for SearchSvc<T> {
+                        type Response = super::RequestsFound;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RequestSearch>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as RequestStore>::search(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SearchSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tidegate.v1.RequestStore/Erase" => {
+                    #[allow(non_camel_case_types)]
+                    struct EraseSvc<T: RequestStore>(pub Arc<T>);
+                    impl<
+                        T: RequestStore,
+                    > tonic::server::UnaryService<super::RequestErasures>
+                    for EraseSvc<T> {
+                        type Response = super::RequestErasures;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RequestErasures>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as RequestStore>::erase(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = EraseSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for RequestStoreServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "tidegate.v1.RequestStore";
+    impl<T> tonic::server::NamedService for RequestStoreServer<T> {
         const NAME: &'static str = SERVICE_NAME;
     }
 }

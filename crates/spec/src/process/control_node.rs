@@ -6,7 +6,8 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 pub use file::{
-    AdminListener, BAKE, Cluster, ControlFile, LEAVE_AFTER, Raft, RolloutSettings, Sealing, SyncListener, TimingName, UsageSettings,
+    AdminListener, BAKE, Cluster, ControlFile, LEAVE_AFTER, REQUESTS_BYTES, Raft, RolloutSettings, Sealing, SyncListener, TimingName,
+    UsageSettings,
 };
 use secrecy::SecretString;
 use tidegate_proto::FeatureLevel;
@@ -140,7 +141,14 @@ impl Validator<'_> {
         }
     }
 
+    pub(crate) fn requests_bytes(&mut self, bytes: u64, place: Place<'_>) {
+        if bytes < 1 << 20 {
+            self.error(place, "the list of requests would be full at once", "use `1MiB` or more, or leave it out for the default");
+        }
+    }
+
     fn usage(&mut self, usage: &UsageSettings, place: Place<'_>) {
+        self.requests_bytes(usage.requests_bytes, place.get("requests_bytes"));
         if usage.max_bytes < 1 << 20 {
             self.error(
                 place.get("max_bytes"),

@@ -61,6 +61,11 @@ pub struct LedgerConfig {
     /// times as many rows as the other daily totals.
     #[default(true)]
     pub line_items: bool,
+    /// Maximum size of the list of single requests, on a standalone edge or `tidegate serve`. Above it the oldest are deleted before they are
+    /// 7 days old. Without `directory`, the list is in memory and has at most 32 MiB.
+    #[serde(with = "As::<Size>")]
+    #[default(super::control_node::REQUESTS_BYTES)]
+    pub requests_bytes: u64,
     /// Limits of the in-memory queues for a slow or failed disk.
     pub queue: LedgerQueue,
     /// Export records to files, for a data warehouse. Requires `directory`.
@@ -157,6 +162,7 @@ impl Validator<'_> {
         if raw.keep_bytes < raw.segment_bytes {
             self.error(place.get("keep_bytes"), "less than one segment is kept", "make it several times `segment_bytes`");
         }
+        self.requests_bytes(raw.requests_bytes, place.get("requests_bytes"));
         if raw.retention().days < 32 {
             self.warning(
                 place.get("keep_days"),

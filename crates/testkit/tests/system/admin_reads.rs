@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 use tidegate_control::admin::{Role, Token};
+use tidegate_edge::config::LedgerConfig;
 use tidegate_ledger::Money;
 use tidegate_quota::{Dimension, Limit, Scope, Window};
 use tidegate_testkit::{Mesh, Topology, chat, stream};
@@ -86,6 +87,30 @@ async fn rejected_requests_are_listed_with_their_reason() {
     let explained = read(&mesh, &format!("requests/{}/explain", list["requests"][1]["id"].as_str().expect("an id"))).await;
     assert_eq!(explained["text"].as_str().map(str::trim_end), unknown_model.json()["error"]["message"].as_str());
     assert_eq!(read(&mesh, "requests").await["requests"].as_array().map(Vec::len), Some(3));
+}
+
+#[tokio::test]
+async fn a_standalone_edge_has_its_requests_and_their_causes_after_a_restart() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let start = || {
+        let ledger = LedgerConfig { directory: Some(directory.path().to_owned()), ..LedgerConfig::default() };
+        Topology::new().provider("a", |_| {}).with(|topology| topology.ledger = ledger).start()
+    };
+    let mesh = start().await;
+    serve(&mesh, &["m"]).await;
+    mesh.post("/v1/chat/completions", &chat("absent", "hello")).await;
+    (0..3).for_each(|_| mesh.sim("a").push_script("status=500".parse().expect("a script")));
+    mesh.post("/v1/chat/completions", &chat("m", "hello")).await;
+    mesh.edge.shutdown().await;
+
+    let mesh = start().await;
+    let list = read(&mesh, "requests").await;
+    let fields = |request: &Value| json!([request["ending"], request["cause"]]);
+    let listed: Vec<Value> = list["requests"].as_array().expect("a list").iter().map(fields).collect();
+    assert_eq!(listed, [json!(["failed", "provider_error"]), json!(["rejected", null]), json!(["completed", null])]);
+    let failed = read(&mesh, &format!("requests/{}/explain", list["requests"][0]["id"].as_str().expect("an id"))).await;
+    assert_eq!(json!(failed["attempt_times"].as_array().map(Vec::len)), failed["request"]["attempts"]);
+    assert_eq!(read(&mesh, "usage").await["total"]["requests"], 2, "a rejection counts in no totals");
 }
 
 #[tokio::test]

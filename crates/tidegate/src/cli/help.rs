@@ -14,7 +14,7 @@ const GROUPS: &[(&str, &[&str])] = &[
     ("Configure", &["providers", "check", "diff", "apply", "export", "history", "rollback", "catalog", "import", "schema"]),
     ("Sign in", &["login", "token", "logout"]),
     ("Keys and certificates", &["keys", "people", "key", "certs", "kek"]),
-    ("Monitor and operate", &["status", "health", "edges", "top", "explain", "drain", "pin"]),
+    ("Monitor and operate", &["status", "health", "edges", "top", "requests", "explain", "drain", "pin"]),
     ("Usage and limits", &["usage", "credits", "rankings", "experiments", "quota", "capacity", "batches", "files"]),
     ("Other", &["completions", "version"]),
 ];

@@ -8,7 +8,7 @@ use anyhow::{Context, bail};
 use secrecy::SecretString;
 use serde_json::Value;
 use tidegate_admin::api::{GenerationView, Received};
-use tidegate_admin::read::Explanation;
+use tidegate_admin::read::{AttemptTimes, Explanation};
 use tidegate_runtime::text_file;
 
 use super::operations;
@@ -46,6 +46,9 @@ pub(super) fn run(args: &ExplainArgs, output: &mut Output) -> anyhow::Result<Exi
     }
     if let Some(address) = explanation.request.client_address {
         output.line(format_args!("client: {address}, key {}", explanation.request.key));
+    }
+    for AttemptTimes { attempt, sent_ms, duration_ms } in &explanation.attempt_times {
+        output.line(format_args!("attempt {attempt}: sent after {sent_ms:.0} ms, took {duration_ms:.0} ms"));
     }
     for note in &explanation.policies {
         output.line(format_args!("policy: {note}"));
@@ -97,10 +100,9 @@ fn ask_edge(local: &LocalGateway, token: Option<&SecretString>, url: &str, id: &
     }
     match operations::report(local, token, url, &format!("/explain/{id}"))? {
         (http::StatusCode::OK, text) => Ok(text),
-        (http::StatusCode::NOT_FOUND, _) => bail!(
-            "the edge at {url} does not know generation {id}: another edge served it, or it is older than its journal \
-             (`ledger.keep` in the configuration)"
-        ),
+        (http::StatusCode::NOT_FOUND, _) => {
+            bail!("the edge at {url} does not know generation {id}: another edge served it, or the list of requests no longer has it")
+        }
         (other, _) => bail!("the edge at {url} returned {other}"),
     }
 }

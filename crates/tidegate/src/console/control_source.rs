@@ -13,9 +13,9 @@ use parking_lot::Mutex;
 use prost::Message;
 use secrecy::SecretString;
 use tidegate_admin::read::{
-    Activity, BatchList, BudgetList, CapacityReport, Consumer, CounterQuery, ExperimentList, Explanation, FailedQuery, FailureList,
-    FailureQuery, FileList, Health, ReadSource, RegionProgress, RequestList, RequestQuery, UptimeQuery, UptimeReport, UptimeSlot,
-    UsagePeriod, UsageQuery, UsageScope,
+    Activity, BatchList, BudgetList, CapacityReport, Consumer, CounterQuery, ExperimentList, Explanation, FailureList, FailureQuery,
+    FileList, Health, ReadSource, RegionProgress, RequestList, RequestQuery, UptimeQuery, UptimeReport, UptimeSlot, UsagePeriod,
+    UsageQuery, UsageScope,
 };
 use tidegate_admin::{InProcess, Result};
 use tidegate_console::{
@@ -247,10 +247,6 @@ impl Source for ControlSource {
 
     fn activity(&self) -> BoxFuture<'_, Activity> {
         Box::pin(self.admin.activity())
-    }
-
-    fn failed_requests(&self, query: FailedQuery) -> BoxFuture<'_, Vec<Explanation>> {
-        Box::pin(self.admin.failed_requests(query))
     }
 
     fn directory(&self) -> Option<&Path> {

@@ -8,9 +8,9 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tidegate_admin::read::{
-    Activity, BatchList, BudgetList, CapacityReport, Consumer, CounterQuery, ExperimentList, Explanation, FailedQuery, FailureList,
-    FailureQuery, FileList, Health, ReadSource, RegionProgress, RequestList, RequestQuery, UptimeQuery, UptimeReport, UptimeSlot,
-    UsagePeriod, UsageQuery,
+    Activity, BatchList, BudgetList, CapacityReport, Consumer, CounterQuery, ExperimentList, Explanation, FailureList, FailureQuery,
+    FileList, Health, ReadSource, RegionProgress, RequestList, RequestQuery, UptimeQuery, UptimeReport, UptimeSlot, UsagePeriod,
+    UsageQuery,
 };
 use tidegate_admin::{AdminError, InProcess, Result};
 use tidegate_console::{Budgets, Catalog, ConsoleConfig, KeyAccess, KeyInfo, PersonInfo, PriceHistory, Resolution, SignIn, Source};
@@ -217,10 +217,6 @@ impl Source for StandaloneSource {
 
     fn activity(&self) -> BoxFuture<'_, Activity> {
         Box::pin(async move { self.edge.activity() })
-    }
-
-    fn failed_requests(&self, query: FailedQuery) -> BoxFuture<'_, Vec<Explanation>> {
-        Box::pin(async move { self.edge.failed_requests(query) })
     }
 
     fn directory(&self) -> Option<&Path> {

@@ -11,6 +11,7 @@
 
 mod outage;
 mod pool;
+mod requests;
 
 use std::time::{Duration, Instant};
 

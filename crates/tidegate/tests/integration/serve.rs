@@ -2,6 +2,7 @@
 
 mod full_disk;
 mod guide;
+mod requests;
 mod restrictions;
 pub(crate) mod rig;
 

@@ -66,7 +66,7 @@ async fn create_key(cx: &Context<'_>) -> Result<Response> {
     let rights = cx.viewer.rights(&team);
     require(&rights, Right::ChangeKeys)?;
     let is_member = !rights.has(Right::ChangeAllKeys);
-    if is_member && cx.data.own_keys().is_some_and(|keys| keys.len() >= MOST_OWN_KEYS) {
+    if is_member && cx.data.own_api_keys().is_some_and(|keys| keys.len() >= MOST_OWN_KEYS) {
         return Err(forbidden(format!("A member can have {MOST_OWN_KEYS} keys in a workspace. Revoke one first.")));
     }
     let expiries = Expiries::of(cx, is_member);

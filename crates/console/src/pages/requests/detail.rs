@@ -4,7 +4,7 @@ use axum::response::Response;
 use maud::{Markup, html};
 use serde::Serialize;
 use serde_json::Value;
-use tidegate_admin::api::{GenerationView, LineItemView, ProviderResponse};
+use tidegate_admin::api::{GenerationView, LineItemView};
 use tidegate_admin::read::{Explanation, RequestError, RequestSummary};
 use tidegate_admin::{AdminError, Result};
 use tidegate_routing::Summary;
@@ -53,8 +53,7 @@ struct LineItem {
 
 pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     // The same error whether it is foreign or does not exist.
-    let not_found = "There is no such request in this scope. A request is kept for as long as the journal of its edge, `ledger.keep`. \
-        Without a journal, it is kept for `generations.ttl`.";
+    let not_found = "There is no such request in this scope. Requests are kept for up to 7 days.";
     let Some(mut data) = find(cx).await? else {
         if cx.recent().await.edges == 0 {
             cx.lacks("No edge responds, so recent requests are missing.".to_owned());
@@ -78,8 +77,8 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
                 (ui::card("Policies", "", html! { @for note in &data.policies { p { (note) } } }))
             }
             @if !data.attempts.is_empty() { (ui::card("Attempts", "The first part of a bar is the wait for the response, the second its transfer.", timeline(&data.attempts))) }
-            @if explanation == Some(Explanation::FROM_JOURNAL) {
-                p.notice.none { (ui::message(Explanation::FROM_JOURNAL)) }
+            @if explanation == Some(Explanation::FROM_LIST) {
+                p.notice.none { (ui::message(Explanation::FROM_LIST)) }
             } @else if !is_rejected { (why::routing(cx, data.routing.as_ref(), explanation.unwrap_or_default())) }
             @if data.explanation.is_none() { p.notice.none { "This request is from the archive, which has neither the attempts nor the routing decision." } }
         },
@@ -88,47 +87,36 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     })
 }
 
-/// From an edge, the failure log or the archive.
+/// From an edge's memory, the list or the archive.
 async fn find(cx: &Context<'_>) -> Result<Option<Request>> {
-    let stored = || cx.data.stored_failure(&cx.name);
-    let found = match cx.data.request(&cx.name).await {
-        Ok(Some(found)) => found,
-        _ if let Some(stored) = stored() => return Ok(Some(stored.into())),
-        Ok(None) => return Ok(cx.data.archived_request(&cx.name).await?.map(Request::from)),
-        Err(error) => return Err(error),
-    };
-    let Some(stored) = found.request.error_type.as_ref().and_then(|_| stored()) else { return Ok(Some(found.into())) };
-    // The failure log keeps the messages, the cause and the routing decision for longer than an edge does.
-    Ok(Some(Request::from(if found.text == Explanation::FROM_JOURNAL {
-        Explanation { request: RequestSummary { cause: stored.request.cause, ..found.request }, generation: found.generation, ..stored }
-    } else {
-        Explanation { error: found.error.or(stored.error), ..found }
-    })))
+    match cx.data.request(&cx.name).await? {
+        Some(found) => Ok(Some(found.into())),
+        None => Ok(cx.data.archived_request(&cx.name).await?.map(Request::from)),
+    }
 }
 
 impl From<Explanation> for Request {
     fn from(found: Explanation) -> Self {
         let record = found.generation().ok().flatten().unwrap_or_default();
-        let sent = found.sent_at();
-        let Explanation { request, generation, text, policies, summary: routing, error, .. } = found;
-        let sent_us = |response: &ProviderResponse| sent.iter().find(|one| one.number == response.attempt).map(|one| one.at);
-        let first_us = record.provider_responses.first().and_then(sent_us).unwrap_or_default();
-        let attempt = |response: &ProviderResponse| {
-            let start_ms = sent_us(response).map_or(0.0, |sent| (sent - first_us) / 1e3);
-            let response_ms = start_ms + response.latency;
-            let has_served = response.endpoint_id == request.endpoint && response.status == Some(200);
-            let end_ms = record.generation_time.filter(|_| has_served).map_or(response_ms, |time| response_ms.max(start_ms + time as f64));
-            Attempt {
+        let Explanation { request, generation, text, policies, summary: routing, error, attempt_times, .. } = found;
+        let first_ms = attempt_times.iter().map(|times| times.sent_ms).reduce(f64::min).unwrap_or_default();
+        let mut attempts: Vec<Attempt> = Vec::new();
+        for (index, response) in record.provider_responses.iter().enumerate() {
+            // Without its times, an attempt follows the one before, and ends with the start of its response.
+            let (start_ms, duration_ms) = match attempt_times.get(index) {
+                Some(times) => (times.sent_ms - first_ms, times.duration_ms),
+                None => (attempts.last().map_or(0.0, |before| before.end_ms), response.latency),
+            };
+            attempts.push(Attempt {
                 endpoint: response.endpoint_id.clone(),
                 status: response.status,
                 outcome: response.outcome.clone(),
                 start_ms,
-                response_ms,
-                end_ms,
-            }
-        };
+                response_ms: start_ms + response.latency.min(duration_ms),
+                end_ms: start_ms + duration_ms,
+            });
+        }
         let line_item = |item: &LineItemView| LineItem { unit: item.unit.clone(), quantity: item.quantity, amount_usd: item.amount };
-        let attempts = record.provider_responses.iter().map(attempt).collect();
         let line_items = record.tidegate.line_items.iter().map(line_item).collect();
         Request { attempts, line_items, explanation: Some(text), routing, error, policies, request, generation, record }
     }

@@ -4,7 +4,7 @@ use std::ops::ControlFlow;
 
 use maud::{Markup, html};
 use tidegate_admin::api::PeopleList;
-use tidegate_admin::read::{RequestKind, RequestOutcome, RequestQuery};
+use tidegate_admin::read::{RequestKind, RequestOutcome, RequestQuery, RequestSort, SortOrder};
 use tidegate_admin::{AdminError, Result};
 use tidegate_identity::PersonId;
 use tidegate_ledger::UnixMillis;
@@ -17,7 +17,10 @@ use crate::params::{Link, choice};
 use crate::source::KeyInfo;
 use crate::ui::{self, format};
 
-const FIELDS: [&str; 11] = ["q", "person", "app", "model", "key", "kind", "outcome", "provider", "region", "from", "to"];
+const FIELDS: [&str; 17] = [
+    "q", "person", "team", "app", "model", "key", "address", "slower", "kind", "outcome", "provider", "region", "from", "to", "sort",
+    "order", "probes",
+];
 
 /// What the parameters ask for.
 pub(super) async fn query(cx: &Context<'_>, catalog: &Catalog) -> Result<RequestQuery> {
@@ -31,7 +34,16 @@ pub(super) async fn query(cx: &Context<'_>, catalog: &Catalog) -> Result<Request
         return Err(AdminError::bad_request("`from` is after `to`. Swap them."));
     }
     let named = cx.query.get("q").map(|name| keys_with(cx, "q", |key| contains(&key.name, name) || key.id == name)).transpose()?;
+    let address = cx.query.get("address").map(str::parse).transpose();
+    let sort = cx.query.choice("sort", &RequestSort::ALL.map(|(sort, name)| choice(name, "", sort)))?;
+    let order = cx.query.choice("order", &[choice("desc", "", SortOrder::Desc), choice("asc", "", SortOrder::Asc)])?;
     Ok(RequestQuery {
+        workspace: cx.query.text("team"),
+        client_address: address.map_err(|_| AdminError::bad_request("`address` is not an IP address, such as `203.0.113.7`."))?,
+        min_duration_ms: cx.query.number::<u64>("slower")?.map(|seconds| seconds.saturating_mul(1_000)),
+        probes: cx.query.get("probes").is_some(),
+        sort: sort.map(|sort| sort.value).unwrap_or_default(),
+        order: order.map(|order| order.value).unwrap_or_default(),
         key,
         keys: named,
         user: cx.query.text("person"),
@@ -113,6 +125,8 @@ pub(super) fn form(cx: &Context<'_>, catalog: &Catalog, query: &RequestQuery) ->
     let fields = html! {
         input type="search" name="q" value=[cx.query.get("q")] placeholder="Request id or key name   /" aria-label="Request id or key name";
         @for (name, label) in [("person", "Person"), ("app", "App")] { input name=(name) value=[cx.query.get(name)] size="10" placeholder=(label) aria-label=(label); }
+        @if cx.scope.workspace.is_none() && cx.scope.key.is_none() { input name="team" value=[cx.query.get("team")] size="10" placeholder="Team" aria-label="Team"; }
+        input name="address" value=[cx.query.get("address")] size="12" placeholder="Client address" aria-label="Client address";
         input name="model" value=[cx.query.get("model")] size="14" placeholder="Model" aria-label="Model" list="models";
         datalist #models { @for slug in catalog.models.keys() { option value=(slug) {} } }
         @if let Some(key) = cx.query.get("key") { input type="hidden" name="key" value=(key); span.tag { "key " (key) } }
@@ -120,6 +134,10 @@ pub(super) fn form(cx: &Context<'_>, catalog: &Catalog, query: &RequestQuery) ->
         (ui::select("outcome", "Outcome", RequestOutcome::ALL.map(|outcome| (outcome.as_str(), outcome.as_str())), cx.query.get("outcome")))
         (ui::select("provider", "Provider", providers, cx.query.get("provider")))
         @if regions.len() > 1 { (ui::select("region", "Region", regions.iter().map(|region| (&**region, &**region)), cx.query.get("region"))) }
+        (ui::select("slower", "Duration", [("1", "1 s or more"), ("10", "10 s or more"), ("60", "60 s or more")], cx.query.get("slower")))
+        @if cx.may(Right::ReadMesh) { (ui::select("probes", "Without probes", [("1", "With probes")], cx.query.get("probes"))) }
+        (ui::select("sort", "By time", SORTS, cx.query.get("sort")))
+        (ui::select("order", "Descending", [("asc", "Ascending")], cx.query.get("order")))
         @for (name, label, at) in times {
             (ui::field(label, html! { input type="datetime-local" name=(name) value=[at.map(|at| format::utc(at, "%Y-%m-%dT%H:%M"))]; }))
         }
@@ -127,5 +145,14 @@ pub(super) fn form(cx: &Context<'_>, catalog: &Catalog, query: &RequestQuery) ->
     ui::filters(&cx.here(), &FIELDS, fields)
 }
 
-/// Their ids go to every edge.
+const SORTS: [(&str, &str); 7] = [
+    ("duration", "By duration"),
+    ("key", "By key"),
+    ("workspace", "By team"),
+    ("model", "By model"),
+    ("provider", "By provider"),
+    ("outcome", "By outcome"),
+    ("client_address", "By client address"),
+];
+/// Each is searched on every control node.
 const MOST_KEYS: usize = 200;

@@ -4,12 +4,13 @@ use std::collections::HashSet;
 
 use secrecy::ExposeSecret;
 use serde::Serialize;
-use tidegate_admin::Result;
 use tidegate_admin::read::{DiscoveredEndpoint, EdgeQuery, EdgeSettings, ReadSource, StorageBackend};
+use tidegate_admin::{AdminError, Result};
 
-use super::{EdgeSource, connection, journal, requests, stored};
+use super::{EdgeSource, connection, requests, stored};
 use crate::active_config::state::RoutingState;
 use crate::config::EdgeConfig;
+use crate::records::list;
 
 /// Runs the query in `json` and returns its result as JSON.
 pub(super) async fn run(json: &[u8], source: &EdgeSource) -> Vec<u8> {
@@ -17,14 +18,16 @@ pub(super) async fn run(json: &[u8], source: &EdgeSource) -> Vec<u8> {
         serde_json::to_vec(&result.map_err(|error| error.message)).unwrap_or_default()
     }
     match tidegate_json::from_slice(json) {
-        Ok(EdgeQuery::Requests(query)) => encode(source.requests(*query).await),
-        Ok(EdgeQuery::Explain(id)) => encode(requests::explain(&source.shared, &id)),
-        Ok(EdgeQuery::Journal(id)) => encode(journal::explain(&source.shared, id).await),
+        Ok(EdgeQuery::SendRequests) => match list::send_now(&source.shared).await {
+            true => encode(Ok(())),
+            false => encode(Err::<(), _>(AdminError::unavailable("requests_unavailable", "the requests were not sent in time"))),
+        },
+        Ok(EdgeQuery::Explain(id)) => encode(requests::from_memory(&source.shared, &id)),
+        Ok(EdgeQuery::Notes(id)) => encode(Ok(source.shared.records.notes.of(&id))),
         Ok(EdgeQuery::Failures(query)) => encode(source.failures(query).await),
         Ok(EdgeQuery::Budgets(owners)) => encode(source.budgets(owners).await),
         Ok(EdgeQuery::Settings) => encode(Ok(settings_of(&source.shared.config))),
         Ok(EdgeQuery::Discovered) => encode(Ok(discovered(&source.shared.state.load()))),
-        Ok(EdgeQuery::Failed(query)) => encode(Ok(source.failed_requests(query))),
         Ok(EdgeQuery::Limits(keys)) => encode(source.limits_of(keys).await),
         Ok(EdgeQuery::Counters(query)) => encode(source.counters(query).await),
         Ok(EdgeQuery::ActiveConsumers) => encode(Ok(source.active_consumers())),

@@ -162,7 +162,7 @@ async fn request(
         request_bytes: bytes,
         is_internal: true,
         is_recorded: false,
-        retention: Retention::Anywhere,
+        retention: Retention::OnThisEdge,
         live: Live::default(),
         state,
         principal: payer,

@@ -153,7 +153,13 @@ impl Generation {
             shared.spend.quotas.alerts.spenders.add(&self.context.principal, &account, bill.toll.charged, self.context.arrived.created_ms);
         }
         shared.spend.quotas.alerts.note_use(&self.context.principal, self.context.arrived.created_ms / 1_000);
-        shared.spend.ledger.end(self.ticket, &finished.record(), &mut owed, |entry| shared.records.generations.keep(&finished, entry));
+        let has_guardrails = account.rules.as_ref().is_some_and(|rules| rules.guardrails.is_some());
+        let may_have_remarks = has_guardrails || !end.error_type.is_empty();
+        let remarks = if may_have_remarks { shared.records.remarks.take(&self.context.arrived.id) } else { None };
+        shared
+            .spend
+            .ledger
+            .end(self.ticket, &finished.record(remarks.as_ref()), &mut owed, |entry| shared.records.generations.keep(&finished, entry));
         // A remote store gets pending settlements once the record is written; those that the journal has no room for, it gets now, without a record.
         owed.into_iter().flatten().for_each(|owed| self.admission.held.settle_anyway(owed));
     }

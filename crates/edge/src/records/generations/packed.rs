@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use prost::Message;
 use tidegate_ledger::Generation;
-use tidegate_proto::v1::JournalEntry;
 use tidegate_proto::v1::journal_entry::Entry;
+use tidegate_proto::v1::{GenerationRecord, JournalEntry};
 use tidegate_routing::{Decision, Timestamp};
 
 use super::ID_LENGTH;
@@ -51,8 +51,13 @@ impl Packed {
 
     /// The record. `None` when its bytes cannot be read, which does not happen to bytes that this process wrote.
     pub(crate) fn record(&self) -> Option<Generation> {
+        self.journal_record()?.try_into().ok()
+    }
+
+    /// The same as the journal has it.
+    pub(crate) fn journal_record(&self) -> Option<GenerationRecord> {
         match JournalEntry::decode(self.entry.as_slice()).ok()?.entry? {
-            Entry::Ended(record) => record.try_into().ok(),
+            Entry::Ended(record) => Some(record),
             _ => None,
         }
     }

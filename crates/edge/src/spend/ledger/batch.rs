@@ -16,10 +16,11 @@ use parking_lot::Mutex;
 use tidegate_journal::entry::{self, Record};
 use tidegate_journal::frame;
 use tidegate_ledger::{Ending, RecentTotals};
-use tidegate_proto::v1::Holding;
+use tidegate_proto::v1::{Holding, JournalEntry};
 
 use super::reservation::reservation_bytes;
 use super::{Opening, PendingSettlement};
+use crate::records::list::Feed;
 use crate::spend::thread_number::thread_number;
 
 /// The batches of all threads.
@@ -27,8 +28,9 @@ pub(super) struct Batches {
     lanes: [Mutex<Lane>; LANES],
     /// Most notes in a batch.
     most: usize,
-    /// A journal or the reports to control nodes need the records; otherwise only the totals do.
+    /// A journal or the reports to control nodes need the records; otherwise only the totals and the list of requests do.
     journalled: bool,
+    pub(super) feed: Arc<Feed>,
     writer: OnceLock<Thread>,
     stopping: AtomicBool,
 }
@@ -103,7 +105,7 @@ impl Ticket {
 impl Batches {
     pub(super) fn new(most: usize, journalled: bool) -> Self {
         let lanes = std::array::from_fn(|_| Mutex::default());
-        Self { lanes, most, journalled, writer: OnceLock::new(), stopping: AtomicBool::new(false) }
+        Self { lanes, most, journalled, feed: Arc::default(), writer: OnceLock::new(), stopping: AtomicBool::new(false) }
     }
 
     /// Notes that a request begins. The ticket is valid for [`Batches::end`] even when there was no room.
@@ -190,8 +192,7 @@ impl Batches {
             batch.endings[record.addend.ending as usize] += 1;
             batch.totals.add(record.addend);
             batch.owed.extend(owed.iter_mut().filter_map(Option::take));
-        }
-        if !(has_room && self.journalled) {
+        } else {
             batch.entries.truncate(start);
         }
         drop(guard);
@@ -200,7 +201,20 @@ impl Batches {
         has_room
     }
 
-    fn wake_if(&self, asleep: bool) {
+    /// Writes an entry that counts in no totals; false when there is no room.
+    pub(super) fn append(&self, entry: &JournalEntry) -> bool {
+        let mut lane = self.lanes[thread_number() % LANES].lock();
+        let wake = std::mem::take(&mut lane.asleep);
+        let has_room = !lane.closed && lane.batch.entries.len() < APPENDED_BYTES;
+        if has_room {
+            frame::append(&mut lane.batch.entries, entry);
+        }
+        drop(lane);
+        self.wake_if(wake);
+        has_room
+    }
+
+    pub(super) fn wake_if(&self, asleep: bool) {
         if asleep && let Some(writer) = self.writer.get() {
             writer.unpark();
         }
@@ -261,9 +275,11 @@ impl Batch {
     }
 
     fn is_empty(&self) -> bool {
-        self.begun.is_empty() && self.ended.is_empty() && self.holding.is_empty() && self.records() == 0 && self.returned.is_empty()
+        self.begun.is_empty() && self.ended.is_empty() && self.holding.is_empty() && self.entries.is_empty() && self.returned.is_empty()
     }
 }
 
+/// A batch grows this large only while the disk takes nothing.
+const APPENDED_BYTES: usize = 1 << 20;
 /// More than a usual machine has workers, so that two workers never share a batch.
 pub(super) const LANES: usize = 16;

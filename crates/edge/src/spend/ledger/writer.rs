@@ -188,10 +188,12 @@ impl Writer {
             if !is_busy && self.batches.fall_asleep() {
                 std::thread::park_timeout(self.park_duration());
             }
+            let flush = self.batches.feed.asked();
             // When the disk takes nothing, the rest waits where it is.
             is_busy = self.buffer.len() > self.config.queue.bytes || self.fetch();
 
             self.round();
+            self.batches.feed.set_written(flush);
             if is_busy && !self.batches.is_stopping() {
                 std::thread::sleep(NAP);
             }
@@ -256,6 +258,7 @@ impl Writer {
             }
         }
         if self.disk.is_none() && !batch.entries.is_empty() {
+            self.batches.feed.push_frames(&batch.entries, records, self.clock.unix_millis());
             let unsent = self.unsent.as_ref().filter(|_| self.hands_over);
             if unsent.is_some_and(|unsent| !unsent.push_frames(&batch.entries, self.config.queue.bytes)) {
                 self.metrics.dropped(Dropped::QueueFull, records as u64);

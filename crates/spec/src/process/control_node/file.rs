@@ -181,6 +181,10 @@ pub struct UsageSettings {
     #[serde(with = "As::<Size>")]
     #[default(96 << 20)]
     pub buffer_bytes: u64,
+    /// The size limit of the list of single requests, which is not part of `max_bytes`. Above it the oldest are deleted before they are 7 days old.
+    #[serde(with = "As::<Size>")]
+    #[default(REQUESTS_BYTES)]
+    pub requests_bytes: u64,
     /// How long hourly totals are kept.
     #[default(default_keep_hours())]
     pub keep_hours: Duration,
@@ -195,5 +199,7 @@ fn default_leave_after() -> Duration {
 
 /// A pod that moves to another machine with its volume is usually back within this time. If not, it joins again.
 pub const LEAVE_AFTER: Duration = Duration::from_secs(300);
+/// About a million served requests. With two copies of the usage totals, it leaves 2 GiB of the chart's volume to Raft.
+pub const REQUESTS_BYTES: u64 = 2 << 30;
 /// The default of `rollout.bake`.
 pub const BAKE: Duration = Duration::from_secs(30);

@@ -6,20 +6,21 @@ use tidegate_testkit::raw::RawUpstream;
 use super::{CHAT, World, chat, with};
 
 #[tokio::test]
-async fn a_providers_message_is_given_to_consoles_for_storage_only_if_content_is_stored() {
+async fn a_providers_message_is_in_memory_but_in_neither_the_journal_nor_the_list_of_requests() {
     let world = World::new();
     let provider = RawUpstream::bind().await;
+    let ledger = world.folder.path().join("ledger");
     let config = json!({
         "providers": { "chat": { "base_url": format!("http://{}/v1", provider.addr()) } },
         "defaults": { "max_attempts": 1 },
-        "ledger": { "content": { "directory": world.folder.path().join("content") } },
+        "ledger": { "directory": ledger, "content": { "directory": world.folder.path().join("content") } },
         "keys": { "bob": { "store_content": true } },
     });
     let edge = world.edge(config).await;
     let request = chat("test/chat", "My diagnosis");
     // The client gets the message of a 422, and not that of a 500.
     for status in ["422 Unprocessable Content", "500 Internal Server Error"] {
-        for (key, stores_content) in [("ann", false), ("bob", true)] {
+        for key in ["ann", "bob"] {
             let client = edge.key(key);
             let reject = async {
                 let error = json!({ "error": { "message": "Cannot process the input 'My diagnosis'" } });
@@ -28,10 +29,11 @@ async fn a_providers_message_is_given_to_consoles_for_storage_only_if_content_is
             let (response, ()) = tokio::join!(client.post(CHAT, &request), reject);
             let id = response.header("x-generation-id");
 
-            let query = serde_json::from_value(json!({ "within_ms": 600_000, "limit": 10 })).expect("a query");
-            let failed = edge.0.source().failed_requests(query);
-            let stored = json!(failed.iter().find(|failure| failure.request.id == id).expect("it is listed")).to_string();
-            assert_eq!(stored.contains("diagnosis"), stores_content, "{status}: {stored}");
+            assert!(edge.admin("/requests").await.to_string().contains(id), "it is listed");
+            let files = std::fs::read_dir(&ledger).expect("the ledger's directory").map(|file| file.expect("a file").path());
+            let stored: Vec<u8> = files.flat_map(|path| std::fs::read(path).unwrap_or_default()).collect();
+            let stored = String::from_utf8_lossy(&stored);
+            assert!(stored.contains(id) && !stored.contains("diagnosis"), "{status}, {key}");
             let in_memory = edge.admin(&format!("/requests/{id}/explain")).await;
             assert!(in_memory["error"].to_string().contains("diagnosis"), "{status}: {in_memory}");
         }

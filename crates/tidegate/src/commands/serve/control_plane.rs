@@ -129,6 +129,7 @@ async fn open(setup: &Setup, admin: Option<SocketAddr>, restore: Option<&Restore
         keyring: keyring.public(),
         pepper: config.mesh.keys_pepper.clone(),
         retention: config.edge.ledger.retention(),
+        requests_bytes: config.edge.ledger.requests_bytes,
         providers: providers::offered(environment),
     };
     let embedded = EmbeddedNode::start(embedded, control::services(registry.clone())).await.context("start the control node")?;
