@@ -11,7 +11,7 @@ use secrecy::ExposeSecret;
 use serde::Deserialize;
 use tidegate_admin::read::{RequestKind, RequestList, RequestOutcome, RequestQuery, RequestSort, RequestSummary, SortOrder};
 use tidegate_admin::{AdminError, Result};
-use tidegate_ledger::{Money, RESPONSE_CACHE};
+use tidegate_ledger::{Money, PROBES_KEY, RESPONSE_CACHE};
 use tidegate_runtime::http_client::HttpClient;
 
 use crate::config::ClickHouseConfig;
@@ -48,8 +48,8 @@ struct Line {
     streamed: bool,
     ending: String,
     error_type: String,
-    /// Time, attempts, microseconds to the first token, prompt and completion tokens, and picodollars charged.
-    numbers: [Option<String>; 6],
+    /// Time, attempts, microseconds to the first token, prompt and completion tokens, picodollars charged, and microseconds in all.
+    numbers: [Option<String>; 7],
     items: Vec<[String; 3]>,
 }
 
@@ -62,11 +62,14 @@ impl Archive {
 
     /// The requests that arrived within `time`, in Unix milliseconds.
     pub(crate) async fn list(&self, query: &RequestQuery, time: Range<u64>) -> Result<RequestList> {
-        if query.sort != RequestSort::Time || query.order != SortOrder::Desc || query.min_duration_ms.is_some() {
-            return Err(AdminError::bad_request("The archive lists the newest first, and has no filter by duration. Clear those fields."));
+        if query.sort != RequestSort::Time || query.order != SortOrder::Desc {
+            return Err(AdminError::bad_request("The archive lists only the newest first. Sort by time, or search the recent requests."));
         }
         let mut conditions = Conditions::default();
         conditions.add("client_address = {address:String}", "address", query.client_address);
+        conditions.add("duration_us >= {duration:UInt64}", "duration", query.min_duration_ms.map(|millis| millis.saturating_mul(1_000)));
+        let lists_probes = query.probes || query.key.as_deref() == Some(PROBES_KEY);
+        conditions.add("key != {probes:String}", "probes", (!lists_probes).then_some(PROBES_KEY));
         conditions.add("created_ms >= {from:Int64}", "from", Some(time.start));
         conditions.add("created_ms < {until:Int64}", "until", Some(time.end));
         conditions.add("id < {cursor:String}", "cursor", query.cursor.as_ref());
@@ -173,7 +176,7 @@ impl From<Line> for Archived {
         let number = |at: usize| line.numbers[at].as_deref().and_then(|text| text.parse::<u64>().ok());
         let api = if line.model.starts_with("mcp/") { "mcp" } else { "" };
         let request = RequestSummary {
-            duration_ms: None,
+            duration_ms: number(6).or(number(2)).map(|micros| micros / 1_000),
             kind: line.api_type.as_deref().filter(|api_type| !api_type.is_empty()).map(|api_type| RequestKind::of(api, api_type)),
             user: given(RequestSummary::shortened(&line.user)),
             cached: line.provider == RESPONSE_CACHE,
@@ -218,5 +221,5 @@ fn failed(reason: &str) -> AdminError {
 const COLUMNS: &str = "id, region, model, endpoint, provider, key, organisation, workspace, app, user, streamed, ending, error_type, \
     COLUMNS('^(api_type|client_address)$'), \
     [toString(created_ms), toString(attempts), toString(first_token_us), toString(prompt_tokens), \
-    toString(completion_tokens), toString(charged_picodollars)] AS numbers, \
+    toString(completion_tokens), toString(charged_picodollars), toString(duration_us)] AS numbers, \
     arrayMap(item -> [item.unit, toString(item.quantity), toString(item.amount_picodollars)], line_items) AS items";

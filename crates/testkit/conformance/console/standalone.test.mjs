@@ -72,7 +72,7 @@ after(async () => {
 
 test("the archive has each request once, as the edge had it", async () => {
   assert.equal(recent.length, 3);
-  assert.deepEqual((await json(page, `${url}/requests`)).requests, []);
+  assert.deepEqual((await json(page, `${url}/requests`)).requests, recent);
   assert.deepEqual((await json(page, `${url}/requests?source=archive`)).requests, recent);
 });
 
@@ -82,6 +82,9 @@ test("the archive filters and pages, and a filter is never SQL", async () => {
     [{ key: recent[0].key }, 1],
     [{ outcome: "completed", model: "tidal/harbor" }, 3],
     [{ outcome: "retried" }, 0],
+    [{ address: "127.0.0.1" }, 3],
+    [{ address: "203.0.113.7" }, 0],
+    [{ slower: 60 }, 0],
     [{ to: "2020-01-01" }, 0],
     [{ model: "' OR 1=1 -- \\\t\n" }, 0],
   ]) {
