@@ -22,6 +22,7 @@
 //! | `providers` | tokens, discovery and probes, outside of requests |
 //! | `pipeline` | one request, from its admission to the end of its response |
 //! | `records` | what is kept of requests that have ended |
+//! | `request_list` | passes those records on to the list of requests, and searches it |
 //! | `files` | files and the records of batches, on disk or in a bucket |
 //! | `storage` | cached and stored responses, in memory, on disk or in Redis |
 //! | `spend` | limits, bills, and the ledger |
@@ -60,6 +61,7 @@ mod pipeline;
 mod provider_client;
 mod providers;
 mod records;
+mod request_list;
 mod shared;
 #[doc(hidden)]
 pub mod simulation;

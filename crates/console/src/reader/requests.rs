@@ -20,13 +20,17 @@ impl Reader<'_> {
     /// The ids of the keys and tokens whose requests the viewer may see; `None` for all in the scope.
     pub(crate) fn own_keys(&self) -> Option<Vec<String>> {
         let mut ids = self.own_api_keys()?;
-        if let (Some(person), Ok(catalog)) = (&self.viewer.person, self.catalog()) {
-            ids.extend(catalog.token_ids(person));
-        }
+        ids.extend(self.own_tokens());
         Some(ids)
     }
 
-    /// The same without tokens.
+    /// The ids under which requests have the viewer's tokens.
+    pub(crate) fn own_tokens(&self) -> Vec<String> {
+        let (Some(person), Ok(catalog)) = (&self.viewer.person, self.catalog()) else { return Vec::new() };
+        catalog.token_ids(person).collect()
+    }
+
+    /// [`Reader::own_keys`] without tokens.
     pub(crate) fn own_api_keys(&self) -> Option<Vec<String>> {
         if self.rights.has(Right::AllDetails) || self.scope.key.is_some() {
             return None;

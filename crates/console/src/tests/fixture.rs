@@ -131,6 +131,7 @@ impl Fixture {
         let subjects = vec!["member".into()];
         let workspace = Some("search".into());
         let member = crate::Binding { role: crate::Role::Member, groups, subjects, organisation: None, workspace };
+        let issuer = crate::IssuerInfo { name: "idp".into(), issuer: "https://idp.test".into(), ..Default::default() };
         let changes = Arc::default();
         Self {
             catalog: Arc::new(
@@ -189,7 +190,8 @@ impl Fixture {
     }
 
     fn all_requests() -> impl Iterator<Item = RequestSummary> {
-        KEYS.into_iter().map(|[key, organisation, workspace, _]| RequestSummary {
+        let tokens = ["jwt:idp:member", "jwt:idp:neighbour"].map(|id| [id, "acme", "search", ""]);
+        KEYS.into_iter().chain(tokens).map(|[key, organisation, workspace, _]| RequestSummary {
             id: format!("gen-{key}"),
             key: key.into(),
             organisation: Some(organisation.into()),

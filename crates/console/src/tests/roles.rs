@@ -255,6 +255,18 @@ async fn the_form_of_a_team_changes_no_provider() {
 }
 
 #[tokio::test]
+async fn a_member_sees_the_requests_of_their_own_tokens_and_of_no_others() {
+    let console = Harness::new();
+    let member = console.cookie_of("member");
+    let list = console.get(&member, "/requests?format=json").await.text;
+    for (id, is_own) in [("gen-jwt:idp:member", true), ("gen-jwt:idp:neighbour", false)] {
+        assert_eq!(list.contains(id), is_own, "{id}");
+        let page = console.get(&member, &format!("/requests/{id}")).await;
+        assert_eq!((page.status == 200, page.text.contains("told gen-")), (is_own, is_own), "{id}");
+    }
+}
+
+#[tokio::test]
 async fn a_message_is_for_administrators_and_the_keys_owner() {
     let console = Harness::new();
     // `own-key` is the member's personal key, and `other-key` is the team's.

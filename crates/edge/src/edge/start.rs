@@ -47,11 +47,12 @@ use crate::records::errors::Errors;
 use crate::records::failovers::Detours;
 use crate::records::failures::Failures;
 use crate::records::generations::Generations;
-use crate::records::list::{self, List};
+use crate::records::list::List;
 use crate::records::missing_models::Missed;
 use crate::records::notes::Notes;
 use crate::records::remarks::PendingRemarks;
 use crate::records::tools::Tools;
+use crate::request_list;
 use crate::shared::{ClientAccess, ControlLinkState, HealthState, Load, Records, Shared, Spend};
 use crate::spend::share_link::ShareLink;
 use crate::storage::Storage;
@@ -183,7 +184,7 @@ impl Edge {
         if let Some((link, services)) = following {
             beside.follow(link, services, &writers.passing_on);
         }
-        writers.passing_on.spawn("request-list", list::run(Arc::clone(&shared), writers.passing_on.shutdown().clone()));
+        writers.passing_on.spawn("request-list", request_list::run(Arc::clone(&shared), writers.passing_on.shutdown().clone()));
         beside.require_ledger();
         beside.contact_providers().await;
         beside.watch();

@@ -9,7 +9,8 @@ use tidegate_admin::read::RequestError;
 use tidegate_guardrails::{Action, Builtin, Detector, Redactor, Rule, Scanner};
 
 use crate::context::Retention;
-use crate::error::QUOTE;
+use crate::error::{EdgeError, Fault, QUOTE};
+use crate::spend::quota::limit_response;
 
 /// Oldest first, each with the ID of its request.
 #[derive(Default)]
@@ -27,8 +28,17 @@ impl Errors {
     }
 }
 
-/// What may be stored of the `message` that a client got. `None` if it is, or contains, the message of the provider.
-pub(crate) fn own_words<'a>(message: &'a str, providers: Option<&str>) -> Option<&'a str> {
+/// What the journal and the list of requests may have of the message that a client got. It is empty if a provider has written that.
+pub(crate) fn storable(error: &EdgeError, fault: &Fault) -> String {
+    match error {
+        // Without the sentences about a budget's owner, whose name can be erased.
+        EdgeError::Quota(rejected) => limit_response::explain(&rejected.rejection).message,
+        _ => own_words(fault.message(), error.provider_message()).unwrap_or_default().to_owned(),
+    }
+}
+
+/// `None` if the `message` that a client got is, or contains, the message of the provider.
+fn own_words<'a>(message: &'a str, providers: Option<&str>) -> Option<&'a str> {
     let message = without_quote(message);
     let is_quoted = providers.is_some_and(|providers| message.contains(providers));
     (!is_quoted).then(|| shortened(message))

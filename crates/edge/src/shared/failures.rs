@@ -55,8 +55,11 @@ impl Shared {
             _ => error.plain_fault(false),
         };
         let cause = self.cause_of(error, &fault);
-        let message = errors::own_words(fault.message(), error.provider_message());
-        Rejection { arrived, principal, model, user, fault: &fault, message, cause }.record(self);
+        Rejection { arrived, principal, model, user, error, fault: &fault, cause }.record(
+            &self.spend.ledger,
+            &self.records.remarks,
+            self.clock.unix_millis(),
+        );
         super::spans::export_rejection(self, arrived, principal, model, &fault);
         if super::security::is_denial(error, &fault, principal) {
             super::security::denied(arrived.client, principal, model, &arrived.id, &fault);
@@ -86,7 +89,7 @@ impl Shared {
     pub(crate) fn count_failure(&self, request: &Failed<'_>, error: &EdgeError, fault: &Fault) {
         let cause = self.cause_of(error, fault).filter(|cause| *cause != FailureCause::Timeout || !request.is_impatient);
         self.records.errors.keep(request.id, errors::messages(fault.message(), error.provider_message(), request.retention));
-        let message = errors::own_words(fault.message(), error.provider_message()).unwrap_or_default().to_owned();
+        let message = errors::storable(error, fault);
         self.records.remarks.edit(request.id, |remarks| {
             remarks.failure_cause = cause.map_or("", |cause| FailureCause::LABELS[cause as usize]);
             remarks.error_message = message;

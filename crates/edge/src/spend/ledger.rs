@@ -9,6 +9,7 @@
 //! the same, so that quotas stay right while records are lost.
 
 mod batch;
+mod feed;
 mod listing;
 mod pending_settlements;
 mod reservation;
@@ -41,6 +42,7 @@ use crate::config::LedgerConfig;
 use crate::context::RequestContext;
 use batch::Batches;
 pub(crate) use batch::Ticket;
+pub(crate) use feed::Feed;
 pub(crate) use pending_settlements::{PendingSettlement, micro_dollars};
 use reservation::{reservation_bytes, reservation_of};
 use writer::{Results, Writer};

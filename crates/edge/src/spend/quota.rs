@@ -6,7 +6,7 @@
 mod attempt;
 mod earlier_spend;
 mod estimate;
-mod limit_response;
+pub(crate) mod limit_response;
 mod metrics;
 mod reservation_guard;
 mod restored;

@@ -103,6 +103,12 @@ fn alternatives(query: &RequestQuery, edge: Option<&str>) -> Result<Vec<Vec<Cond
 fn common_conditions(query: &RequestQuery, edge: Option<&str>) -> Result<Vec<Condition>> {
     let equal = |column, value: &Option<String>| value.clone().map(|value| Condition::indexed(column, value));
     let compare = |sql: &str, value: Option<Value>| value.map(|value| Condition::new(sql, [value]));
+    // SQLite starts at only one bound of an index. The plus sign leaves that to the cursor.
+    let (since, until) = match (&query.cursor, query.sort, query.order) {
+        (Some(_), RequestSort::Time, SortOrder::Asc) => ("+at >= ?", "at < ?"),
+        (Some(_), RequestSort::Time, SortOrder::Desc) => ("at >= ?", "+at < ?"),
+        _ => ("at >= ?", "at < ?"),
+    };
     let filters = [
         equal("key", &query.key),
         equal("address", &query.client_address.map(|address| address.to_string())),
@@ -111,8 +117,8 @@ fn common_conditions(query: &RequestQuery, edge: Option<&str>) -> Result<Vec<Con
         equal("model", &query.model),
         equal("organisation", &query.organisation),
         compare("duration >= ?", query.min_duration_ms.map(number)).map(|slow| Condition { index: Some("duration"), ..slow }),
-        compare("at >= ?", query.since_ms.map(number)),
-        compare("at < ?", query.until_ms.map(number)),
+        compare(since, query.since_ms.map(number)),
+        compare(until, query.until_ms.map(number)),
         compare("region = ?", query.region.clone().map(Value::from)),
         compare("edge = ?", edge.map(|edge| edge.to_owned().into())),
         compare("kind = ?", query.kind.map(|kind| (kind as u8).into())),

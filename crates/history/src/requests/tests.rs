@@ -102,6 +102,8 @@ fn pages_over_unevenly_loaded_nodes_have_each_match_once_and_in_order() {
         RequestQuery { organisation: text("acme"), sort: RequestSort::Duration, ..any.clone() },
         RequestQuery { provider: text("Beta"), ..any.clone() },
         RequestQuery { provider: text("Alpha"), min_duration_ms: Some(10), ..any.clone() },
+        RequestQuery { since_ms: Some(START + 10), until_ms: Some(START + 1_200), ..any.clone() },
+        RequestQuery { since_ms: Some(START + 10), until_ms: Some(START + 1_200), order: SortOrder::Asc, ..any.clone() },
         RequestQuery { min_duration_ms: Some(990), ..any.clone() },
         RequestQuery { client_address: Some([10, 0, 0, 3].into()), app: text("éDIT"), ..any.clone() },
         RequestQuery { kind: Some(RequestKind::Embeddings), since_ms: Some(START + 10), until_ms: Some(START + 500), ..any.clone() },

@@ -6,8 +6,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 pub use file::{
-    AdminListener, BAKE, Cluster, ControlFile, LEAVE_AFTER, REQUESTS_BYTES, Raft, RolloutSettings, Sealing, SyncListener, TimingName,
-    UsageSettings,
+    AdminListener, BAKE, Cluster, ControlFile, LEAVE_AFTER, Raft, RolloutSettings, Sealing, SyncListener, TimingName, UsageSettings,
 };
 use secrecy::SecretString;
 use tidegate_proto::FeatureLevel;

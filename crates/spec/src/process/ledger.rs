@@ -64,7 +64,7 @@ pub struct LedgerConfig {
     /// Maximum size of the list of single requests, on a standalone edge or `tidegate serve`. Above it the oldest are deleted before they are
     /// 7 days old. Without `directory`, the list is in memory and has at most 32 MiB.
     #[serde(with = "As::<Size>")]
-    #[default(super::control_node::REQUESTS_BYTES)]
+    #[default(REQUESTS_BYTES)]
     pub requests_bytes: u64,
     /// Limits of the in-memory queues for a slow or failed disk.
     pub queue: LedgerQueue,
@@ -222,3 +222,5 @@ const MOST_BYTES: u64 = 1 << 30;
 /// Most prompts and responses that wait in memory: each may have megabytes.
 const MOST_CONTENT: u64 = 65_536;
 const EXPORT_EVERY: Duration = Duration::from_secs(3_600);
+/// About a million served requests. With two copies of the usage totals, it leaves 2 GiB of the chart's volume to Raft.
+pub(crate) const REQUESTS_BYTES: u64 = 2 << 30;

@@ -90,6 +90,17 @@ async fn rejected_requests_are_listed_with_their_reason() {
 }
 
 #[tokio::test]
+async fn the_stored_message_of_a_used_up_budget_does_not_name_its_owner() {
+    let limits = vec![Limit::new(Scope::Key, Dimension::Spend(Window::Total), 1)];
+    let mesh = Topology::new().provider("a", |_| {}).with(|topology| topology.key.limits = limits).start().await;
+    let rejected = mesh.post("/v1/chat/completions", &chat("m", "hello")).await;
+    assert!(rejected.status == 402 && rejected.text().contains("It belongs to"), "{}", rejected.text());
+    let explained = read(&mesh, &format!("requests/{}/explain", rejected.header("x-generation-id"))).await;
+    let text = explained["text"].as_str().expect("a text");
+    assert!(text.contains("budget") && !text.contains("It belongs to"), "{text}");
+}
+
+#[tokio::test]
 async fn a_standalone_edge_has_its_requests_and_their_causes_after_a_restart() {
     let directory = tempfile::tempdir().expect("a directory");
     let start = || {

@@ -16,7 +16,8 @@ pub(super) fn visible(cx: &Context<'_>, request: &RequestSummary, error: Request
     }
     // The keys of a team are its owner's. Personal keys and tokens are not.
     let is_owner = cx.data.key(&request.key).is_some_and(|key| key.person.is_none() || cx.data.is_own(&key));
-    (is_owner || cx.scope.key.is_some()).then_some(RequestError { provider_message: None, ..error })
+    let is_holder = cx.scope.key.is_some() || cx.data.own_tokens().contains(&request.key);
+    (is_owner || is_holder).then_some(RequestError { provider_message: None, ..error })
 }
 
 /// Nothing for a request that has not failed. `rejection` is the gateway's own message.

@@ -10,7 +10,7 @@ use tidegate_admin::{AdminError, Result};
 use super::{EdgeSource, connection, requests, stored};
 use crate::active_config::state::RoutingState;
 use crate::config::EdgeConfig;
-use crate::records::list;
+use crate::request_list;
 
 /// Runs the query in `json` and returns its result as JSON.
 pub(super) async fn run(json: &[u8], source: &EdgeSource) -> Vec<u8> {
@@ -18,7 +18,7 @@ pub(super) async fn run(json: &[u8], source: &EdgeSource) -> Vec<u8> {
         serde_json::to_vec(&result.map_err(|error| error.message)).unwrap_or_default()
     }
     match tidegate_json::from_slice(json) {
-        Ok(EdgeQuery::SendRequests) => match list::send_now(&source.shared).await {
+        Ok(EdgeQuery::SendRequests) => match request_list::send_now(&source.shared).await {
             true => encode(Ok(())),
             false => encode(Err::<(), _>(AdminError::unavailable("requests_unavailable", "the requests were not sent in time"))),
         },

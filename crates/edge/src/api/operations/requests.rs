@@ -6,21 +6,21 @@ use tidegate_admin::{AdminError, Result};
 use tidegate_history::requests::{Search, explanation};
 use tidegate_routing::Timestamp;
 
-use crate::records::list;
+use crate::request_list;
 use crate::shared::Shared;
 
 pub(super) async fn list(shared: &Shared, query: RequestQuery) -> Result<RequestList> {
     if query.person.is_some() {
         return Err(AdminError::bad_request("only a control node knows people: ask one, or filter by `key`"));
     }
-    Ok(list::search(shared, Search::Page(Box::new(query))).await?.page)
+    Ok(request_list::search(shared, Search::Page(Box::new(query))).await?.page)
 }
 
 pub(super) async fn explain(shared: &Shared, id: &str) -> Result<Explanation> {
     if let Ok(found) = from_memory(shared, id) {
         return Ok(found);
     }
-    let found = list::search(shared, Search::Request(id.to_owned())).await?.request;
+    let found = request_list::search(shared, Search::Request(id.to_owned())).await?.request;
     let found = found.ok_or_else(|| AdminError::not_found("no such request on this edge, or it is no longer in the list of requests"))?;
     Ok(with_notes(shared, found))
 }

@@ -19,8 +19,7 @@ use tidegate_ledger::{Ending, RecentTotals};
 use tidegate_proto::v1::{Holding, JournalEntry};
 
 use super::reservation::reservation_bytes;
-use super::{Opening, PendingSettlement};
-use crate::records::list::Feed;
+use super::{Feed, Opening, PendingSettlement};
 use crate::spend::thread_number::thread_number;
 
 /// The batches of all threads.

@@ -7,8 +7,7 @@ use tidegate_journal::progress::Progress;
 use tidegate_proto::v1::journal_entry::Entry;
 use tidegate_proto::v1::{GenerationRecord, JournalEntry};
 
-use super::Ledger;
-use crate::records::list::Feed;
+use super::{Feed, Ledger};
 
 impl Ledger {
     /// Writes the record of a rejected request, unless too many arrive.

@@ -183,7 +183,7 @@ pub struct UsageSettings {
     pub buffer_bytes: u64,
     /// The size limit of the list of single requests, which is not part of `max_bytes`. Above it the oldest are deleted before they are 7 days old.
     #[serde(with = "As::<Size>")]
-    #[default(REQUESTS_BYTES)]
+    #[default(crate::process::ledger::REQUESTS_BYTES)]
     pub requests_bytes: u64,
     /// How long hourly totals are kept.
     #[default(default_keep_hours())]
@@ -199,7 +199,5 @@ fn default_leave_after() -> Duration {
 
 /// A pod that moves to another machine with its volume is usually back within this time. If not, it joins again.
 pub const LEAVE_AFTER: Duration = Duration::from_secs(300);
-/// About a million served requests. With two copies of the usage totals, it leaves 2 GiB of the chart's volume to Raft.
-pub const REQUESTS_BYTES: u64 = 2 << 30;
 /// The default of `rollout.bake`.
 pub const BAKE: Duration = Duration::from_secs(30);

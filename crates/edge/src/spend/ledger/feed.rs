@@ -18,7 +18,7 @@ pub(crate) struct Feed {
     /// The last flush that the sender has tried, and whether that worked.
     tried: watch::Sender<(u64, bool)>,
     /// Wakes the sender before its time.
-    pub(super) due: Notify,
+    pub(crate) due: Notify,
 }
 
 impl Feed {
@@ -35,7 +35,7 @@ impl Feed {
         waiting.extend_from_slice(frames);
     }
 
-    pub(super) fn take_frames(&self) -> Vec<u8> {
+    pub(crate) fn take_frames(&self) -> Vec<u8> {
         std::mem::take(&mut self.frames.lock())
     }
 
@@ -55,16 +55,16 @@ impl Feed {
         }
     }
 
-    pub(super) fn written(&self) -> u64 {
+    pub(crate) fn written(&self) -> u64 {
         self.written.load(Ordering::SeqCst)
     }
 
-    pub(super) fn set_tried(&self, flush: u64, is_sent: bool) {
+    pub(crate) fn set_tried(&self, flush: u64, is_sent: bool) {
         self.tried.send_replace((flush, is_sent));
     }
 
     /// Waits for the end of a flush, and returns whether the list has its requests.
-    pub(super) async fn sent(&self, flush: u64) -> bool {
+    pub(crate) async fn sent(&self, flush: u64) -> bool {
         self.tried.subscribe().wait_for(|(tried, _)| *tried >= flush).await.is_ok_and(|tried| tried.1)
     }
 }

@@ -12,8 +12,9 @@ use tidegate_runtime::Shutdown;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::{Code, Status};
 
+use super::client;
 use super::reader::Reader;
-use super::{List, client};
+use crate::records::list::List;
 use crate::shared::Shared;
 
 struct Sender<'a> {

@@ -15,7 +15,7 @@ use tidegate_journal::tail::Tail;
 use tidegate_proto::v1::journal_entry::Entry;
 use tidegate_proto::v1::{GenerationRecord, JournalEntry, JournalPosition, OmittedRequests, RequestUpload};
 
-use super::Feed;
+use crate::spend::ledger::Feed;
 
 pub(super) struct Reader {
     feed: Arc<Feed>,
