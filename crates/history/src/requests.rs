@@ -90,6 +90,7 @@ impl Requests {
         if !self.exists() {
             return Ok(false);
         }
+        self.purge()?;
         self.write(|writer| writer.expire(now))
     }
 
@@ -102,6 +103,7 @@ impl Requests {
         } else if !erasures.is_empty() || !waiting.is_empty() {
             self.write(|writer| writer.erase(&[&waiting, erasures].concat()))?;
             waiting.clear();
+            self.purge()?;
         }
         Ok(())
     }
@@ -125,6 +127,14 @@ impl Requests {
     /// Deletes the list in a directory. It must not be open.
     pub fn remove(directory: &Path) -> io::Result<()> {
         database::remove(&directory.join(FILE))
+    }
+
+    /// It waits while the disk is full: it needs room, and gives up the write-ahead log's reserve for a moment.
+    fn purge(&self) -> io::Result<()> {
+        if self.free_bytes() < LEAST_FREE_BYTES {
+            return Ok(());
+        }
+        self.write(Writer::purge)
     }
 
     fn reader(&self) -> io::Result<Option<Arc<Database>>> {

@@ -97,7 +97,6 @@ impl Writer {
         transaction.execute("DELETE FROM erasures WHERE last_day < ?1", [kept_since / DAY_MS])?;
         let has_more = transaction.prepare_cached("SELECT 1 FROM requests WHERE at < ?1")?.exists([kept_since])?;
         transaction.commit()?;
-        self.purge()?;
         Ok(has_more)
     }
 
@@ -106,11 +105,11 @@ impl Writer {
         for erasure in erasures {
             self.needs_purge |= erasure::add(&transaction, erasure)?;
         }
-        transaction.commit()?;
-        self.purge()
+        Ok(transaction.commit()?)
     }
 
-    fn purge(&mut self) -> Result<()> {
+    /// Removes the copies of erased names from the write-ahead log, unless a search still reads it.
+    pub(super) fn purge(&mut self) -> Result<()> {
         if self.needs_purge && self.database.purge(&self.connection)? {
             self.needs_purge = false;
         }

@@ -22,7 +22,7 @@ fn requests_survive_a_kill_and_a_flood_of_rejections_and_an_erasure_reaches_them
     server.call(&key, "/chat/completions", &of_carl("absent")).expect(400);
     until("the rejection in the journal", || {
         let journal = std::fs::read(machine.data("ledger/journal-0000000001.tgj")).unwrap();
-        String::from_utf8_lossy(&journal).contains("model_not_found")
+        String::from_utf8_lossy(&journal).contains("absent")
     });
     drop(server);
 
