@@ -32,7 +32,7 @@ fn requests_survive_a_kill_and_a_flood_of_rejections_and_an_erasure_reaches_them
     assert!(machine.run(&format!("explain {rejected}")).contains("absent"));
     assert!(machine.run(&format!("explain {served}")).contains("attempt 1: sent after"));
 
-    curl(&["-d", "{}", "--oauth2-bearer", "guess", &format!("{}/chat/completions?[1-300]", server.url("api"))]);
+    curl(&["-d", "{}", "--oauth2-bearer", "guess", &format!("{}/v1/chat/completions?[1-300]", server.url("api"))]);
     let all = listed(&machine, "--client-address 127.0.0.1 --ascending");
     assert!((10..300).contains(&all.len()), "only the newest of the flood are kept: {}", all.len());
     assert_eq!([&all[0]["id"], &all[1]["id"]], [&served, &rejected]);
