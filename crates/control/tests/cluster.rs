@@ -54,6 +54,7 @@ fn config(directory: &Path, name: &str, peers: &[String]) -> ControlConfig {
         sync_listen: local,
         admin_socket: None,
         backup_interval: None,
+        requests_bytes: 64 << 20,
         admin_listen: local,
         operations: None,
         admin_address: "127.0.0.1:0".into(),

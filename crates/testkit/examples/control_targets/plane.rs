@@ -38,6 +38,7 @@ pub(crate) async fn node(directory: &Path, place: NodeSetup<'_>) -> (Node, prome
         sync_listen: any_port,
         admin_socket: None,
         backup_interval: None,
+        requests_bytes: 64 << 20,
         admin_listen: any_port,
         operations: None,
         admin_address: any_port.to_string(),
