@@ -61,7 +61,7 @@ async fn search_mesh(shared: &Shared, edge: &str, search: &Search) -> std::resul
     let request = RequestSearch { cluster_id, edge: edge.to_owned(), json: serde_json::to_vec(search).unwrap_or_default().into() };
     let found =
         timeout(SEARCH_TIMEOUT, client.search_own(request)).await.map_err(|_| Status::deadline_exceeded("no response in time"))??;
-    serde_json::from_slice(&found.get_ref().json).map_err(|error| Status::internal(error.to_string()))
+    tidegate_json::from_slice(&found.get_ref().json).map_err(|error| Status::internal(error.to_string()))
 }
 
 /// A client on the connection for usage, and the cluster that its calls must name.
