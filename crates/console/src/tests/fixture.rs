@@ -112,7 +112,7 @@ impl Fixture {
         };
         let mapping = MappingInfo { workspace: Some("search".into()), budgets: daily(Scope::Key, 4), ..MappingInfo::default() };
         let issuer =
-            IssuerInfo { name: "idp".into(), issuer: "https://tokens.test".into(), mappings: vec![mapping], ..IssuerInfo::default() };
+            IssuerInfo { name: "idp".into(), issuer: "https://idp.test".into(), mappings: vec![mapping], ..IssuerInfo::default() };
         let team = |organisation: &str, workspace: Option<&str>| Team {
             organisation: organisation.into(),
             workspace: workspace.map(Into::into),
@@ -131,7 +131,6 @@ impl Fixture {
         let subjects = vec!["member".into()];
         let workspace = Some("search".into());
         let member = crate::Binding { role: crate::Role::Member, groups, subjects, organisation: None, workspace };
-        let issuer = crate::IssuerInfo { name: "idp".into(), issuer: "https://idp.test".into(), ..Default::default() };
         let changes = Arc::default();
         Self {
             catalog: Arc::new(

@@ -99,7 +99,7 @@ async fn the_files_of_keys_and_people_have_every_row_of_their_pages() {
     let file = console.get(&cookie, "/people?format=csv").await.text;
     assert_eq!(column(&file, "charged_30d_usd")[..2], ["0.3", "0.6"]);
     assert_eq!(column(&file, "id").len(), 250);
-    let page = console.get(&cookie, "/people?format=json&cursor=https://tokens.test%23many-0200").await.json()["data"].take();
+    let page = console.get(&cookie, "/people?format=json&cursor=https://idp.test%23many-0200").await.json()["data"].take();
     assert_eq!((page["people"].as_array().unwrap().len(), &page["more"]), (50, &Value::from(false)));
     assert_eq!(page["people"][0]["budget"]["used_micro_usd"], 2_010_001, "the edge was told the mapping of the tokens");
 }
