@@ -5,6 +5,7 @@ mod background;
 mod error;
 mod ports;
 mod start;
+mod uptime_file;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

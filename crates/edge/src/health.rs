@@ -10,4 +10,3 @@ pub(crate) mod region_health;
 pub(crate) mod sampler;
 pub(crate) mod shadow_pacing;
 pub(crate) mod uptime;
-pub(crate) mod uptime_file;

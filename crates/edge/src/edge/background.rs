@@ -6,10 +6,10 @@ use std::time::Duration;
 use tidegate_runtime::Tasks;
 use tidegate_runtime::ops::Readiness;
 
+use super::uptime_file;
 use crate::alerts::{unusual_spend, webhooks};
 use crate::api::operations::EdgeSource;
 use crate::config::ControlLinkConfig;
-use crate::health::uptime_file;
 use crate::mesh::control_link::{Attached, ControlServices, Link, Offload};
 use crate::mesh::{observing, probing, quality, quota_restore, shares, usage};
 use crate::providers::issuer_keys::FirstFetch;

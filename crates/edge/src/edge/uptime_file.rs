@@ -15,7 +15,7 @@ use tokio::time::timeout;
 use crate::shared::Shared;
 
 /// The report of the previous process. A file that cannot be read is set aside.
-pub(crate) fn load(directory: &Path) -> Archive {
+pub(super) fn load(directory: &Path) -> Archive {
     let path = directory.join(NAME);
     read(&path).unwrap_or_else(|error| {
         if error.kind() != io::ErrorKind::NotFound {
@@ -27,7 +27,7 @@ pub(crate) fn load(directory: &Path) -> Archive {
 }
 
 /// Saves the report when it has changed, until the stop is requested, and then once more.
-pub(crate) async fn keep(shared: Arc<Shared>, directory: PathBuf, stop: Shutdown) {
+pub(super) async fn keep(shared: Arc<Shared>, directory: PathBuf, stop: Shutdown) {
     let mut saved = Vec::new();
     loop {
         let is_stopping = timeout(SAVE_EVERY, stop.requested()).await.is_ok();
