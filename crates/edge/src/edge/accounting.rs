@@ -105,7 +105,8 @@ impl Accounting {
             bound: Bound::Upper,
         };
         let now = clock.unix_micros();
-        quota::restore(self.gate.store().as_ref(), &quota::budgets(keys.iter(), &spent, &mut Default::default(), now), &spent, now).await;
+        let budgets = quota::budgets(keys.iter(), state.owners.with_limits(), &spent, &mut Default::default(), now);
+        quota::restore(self.gate.store().as_ref(), &budgets, &spent, now).await;
     }
 }
 

@@ -14,7 +14,7 @@ use tidegate_runtime::Shutdown;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use self::rounds::{EVERY, PAUSES, Rounds};
-use crate::active_config::auth::{Keys, Owners};
+use crate::active_config::auth::{Keys, Membership, Owners};
 use crate::active_config::state::RoutingState;
 use crate::config::StoreConfig;
 use crate::mesh::probing;
@@ -87,7 +87,7 @@ async fn tell_own(shared: &Shared) {
     let now = shared.clock.unix_micros();
     let users = shared.spend.quotas.users.active(shared.clock.unix_seconds());
     let spent = Spent { region: None, users, ..spent_at(shared, &state, Bound::Lower) };
-    let mut due = budgets(shared.access.keys.load_full().iter(), &spent, &mut Restored::default(), now);
+    let mut due = budgets(shared.access.keys.load_full().iter(), state.owners.with_limits(), &spent, &mut Restored::default(), now);
     due.remove_prepaid();
     if gate.all_settled_after_loss(SETTLED_WITHIN).await {
         restore(gate.store().as_ref(), &due, &spent, now).await;
@@ -138,14 +138,17 @@ impl Counters {
                 self.restored.forget_own(&before.resolve(&earlier_owners), after.as_deref());
             }
             let mut changed: Vec<_> = keys.not_in(&earlier_keys).collect();
+            let mut teams = Vec::new();
             if !added.is_empty() {
+                let is_added = |team: &Membership| team.workspace.as_deref().is_some_and(|name| added.contains(name));
                 // A key may arrive before its workspace.
-                changed.extend(keys.iter().filter(|key| key.membership.workspace.as_deref().is_some_and(|name| added.contains(name))));
+                changed.extend(keys.iter().filter(|key| is_added(&key.membership)));
+                teams.extend(owners.with_limits().filter(is_added));
             }
-            return budgets(changed.into_iter(), spent, &mut self.restored, now_us);
+            return budgets(changed.into_iter(), teams.into_iter(), spent, &mut self.restored, now_us);
         }
         spent.users = shared.spend.quotas.users.active(shared.clock.unix_seconds());
-        self.restored.walk_all(|restored| budgets(keys.iter(), spent, restored, now_us))
+        self.restored.walk_all(|restored| budgets(keys.iter(), owners.with_limits(), spent, restored, now_us))
     }
 
     /// If this fails, the hourly round makes up for it.

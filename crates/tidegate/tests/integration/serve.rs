@@ -147,6 +147,36 @@ fn keys_credentials_usage_and_budgets_survive_sigkill() {
 }
 
 #[test]
+fn a_team_without_an_active_key_has_its_spend_after_a_restart() {
+    let machine = Machine::new();
+    let server = machine.serve("");
+    machine.add_provider();
+    machine.write("company.yaml", "organisations: { acme: { limits: [{ spend_per_month: 5 }] } }");
+    machine.run("apply -f company.yaml --yes --reason test");
+    let key: Value = serde_json::from_str(&machine.create_key("--organisation acme --json")).unwrap();
+    let cookies = machine.path("cookies").display().to_string();
+    let sign_in = || {
+        curl(&["--location", "-c", &cookies, "-H", "sec-fetch-site: same-origin", machine.run("console link").trim()]).expect(200);
+    };
+    let budgets = |server: &rig::Server| {
+        let file = curl(&["-b", &cookies, &format!("{}/budgets?format=csv", server.url("console"))]).expect(200);
+        file.text.lines().find(|line| line.contains("acme")).expect("a row").to_owned()
+    };
+    sign_in();
+    let unused = budgets(&server);
+    server.chat(key["key"].as_str().unwrap(), "Hello").expect(200);
+    until("usage totals", || machine.requests() == 1);
+    machine.run(&format!("keys revoke {}", key["id"]));
+    let used = budgets(&server);
+    assert_ne!(used, unused);
+    server.stop();
+
+    let server = machine.serve("");
+    sign_in();
+    until(format_args!("the budgets of before: {used}"), || budgets(&server) == used);
+}
+
+#[test]
 fn a_backup_restores_only_with_the_sealing_key() {
     let machine = Machine::new();
     let server = machine.serve("");

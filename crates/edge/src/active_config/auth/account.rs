@@ -212,12 +212,12 @@ impl Owners {
         &self.shares
     }
 
-    /// The accounts of the organizations that have credits, also of those without keys.
-    pub(crate) fn prepaid(self: &Arc<Self>) -> impl Iterator<Item = Account> {
-        let prepaid = self.organisations.values().filter(|organisation| organisation.credits.is_some());
-        prepaid.filter_map(|one| {
-            Account::of_membership(&Membership { organisation: Some(one.name.as_str().into()), workspace: None }, self).ok()
-        })
+    /// The organizations and workspaces that have limits or credits.
+    pub(crate) fn with_limits(&self) -> impl Iterator<Item = Membership> {
+        let organisations = self.organisations.values().filter(|one| one.credits.is_some() || !one.limits.is_empty());
+        let workspaces = self.workspaces.values().filter(|one| !one.limits.is_empty());
+        let organisations = organisations.map(|one| Membership { organisation: Some(one.name.as_str().into()), workspace: None });
+        organisations.chain(workspaces.map(|one| Membership { organisation: None, workspace: Some(one.name.as_str().into()) }))
     }
 }
 

@@ -17,7 +17,7 @@ use tidegate_quota::{
 use tonic::Status;
 
 use super::Restored;
-use crate::active_config::auth::{Account, Principal};
+use crate::active_config::auth::{Account, Membership, Principal};
 use crate::active_config::state::RoutingState;
 use crate::config::{QuotaConfig, StoreConfig};
 use crate::spend::ledger::micro_dollars;
@@ -118,10 +118,11 @@ struct Part {
     filter: Filter,
 }
 
-/// The budgets of these keys, and of what `spent` names, that are not among `restored` with their present periods. They have what this edge's
+/// The budgets of these keys and teams, and of what `spent` names, that are not among `restored` with their present periods. They have what this edge's
 /// totals say. `restored` gets all of them.
 pub(crate) fn budgets<'k>(
     keys: impl Iterator<Item = &'k Arc<Principal>>,
+    teams: impl Iterator<Item = Membership>,
     spent: &Spent<'_>,
     restored: &mut Restored,
     now_us: u64,
@@ -139,9 +140,10 @@ pub(crate) fn budgets<'k>(
     for (key, account) in of_keys.chain(spent.users.iter().cloned()) {
         all.add(&key, &account, spent, now_us, &mut since);
     }
-    // A region keeps its part of credits before anybody has used them there.
-    for account in spent.state.owners.prepaid() {
-        all.add("", &account, spent, now_us, &mut |bucket, period| bucket.limit.is_prepaid().then(|| since(bucket, period))?);
+    // A team may have no active key. A region also keeps its part of credits before anybody has used them there.
+    let is_of_team = |limit: &Limit| limit.scope != Scope::Key && !limit.per_user;
+    for account in teams.filter_map(|team| Account::of_membership(&team, &spent.state.owners).ok()) {
+        all.add("", &account, spent, now_us, &mut |bucket, period| is_of_team(&bucket.limit).then(|| since(bucket, period))?);
     }
     all
 }
