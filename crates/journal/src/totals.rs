@@ -14,7 +14,7 @@ use tidegate_ledger::{Generation, Period, RecentTotals, Retention, Row, RunningT
 
 use crate::checkpoint::{self, Checkpoint, SumsFile, WriteRow};
 use crate::recover::{self, Recovered};
-use crate::segment::Position;
+use crate::segment::{self, Position};
 use crate::usage::outbox;
 
 /// What one edge has served.
@@ -109,12 +109,23 @@ impl OwnTotals {
             writer.retain(self.retention(), expiry_ms);
             writer.delete_expired()?;
             writer.put(CHECKPOINT, &checkpoint.encode_to_vec())
-        })?;
-        // Control nodes have the history now. After a crash, 0.6.0 needs no more than the checkpoint.
-        if let Some(directory) = self.reporting_directory() {
-            SumsFile::write(&directory.join(SUMS), checkpoint, |_| Ok(()))?;
+        })
+    }
+
+    /// Keeps the file of 0.6.0 usable for an edge of a mesh that is killed and then rolled back.
+    pub fn keep_rollback_possible(&self, has_redis: bool) -> io::Result<()> {
+        let Some(directory) = self.reporting_directory() else { return Ok(()) };
+        let path = directory.join(SUMS);
+        let saved = self.store.read(saved_checkpoint)?;
+        // Redis has the budgets, and an older checkpoint would settle its requests there again.
+        if has_redis {
+            return SumsFile::write(&path, &saved, |_| Ok(()));
         }
-        Ok(())
+
+        // 0.6.0 adds the journal to the file, so the file is renewed before the journal loses what follows it.
+        let in_file = SumsFile::open(&path)?.map_or(0, |file| checkpoint::position_of(&file.checkpoint).segment);
+        let is_next_to_go = segment::numbers(directory)?.first().is_some_and(|oldest| in_file <= *oldest);
+        if is_next_to_go && in_file < checkpoint::position_of(&saved).segment { self.write_file(&path) } else { Ok(()) }
     }
 
     /// Whether control nodes have its history.

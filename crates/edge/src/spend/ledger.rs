@@ -139,7 +139,8 @@ impl Ledger {
         report(&recovered, directory.as_ref().map(|directory| directory.path()));
         let totals = Arc::new(totals);
         let mut threads = Vec::new();
-        let results = Results { totals: Arc::clone(&totals), progress: Arc::clone(&progress), unsent: unsent.clone() };
+        let has_redis = reporting.as_ref().is_some_and(|reporting| matches!(reporting.start, Start::Redis));
+        let results = Results { totals: Arc::clone(&totals), progress: Arc::clone(&progress), unsent: unsent.clone(), has_redis };
         let mut writer = Writer::new(config, clock, Arc::clone(&batches), results, metrics.clone(), Arc::clone(&gate));
         let mut unfinished = Unfinished { open: Vec::new(), unsettled: std::mem::take(&mut recovered.unsettled) };
         if let Some(directory) = directory {

@@ -11,9 +11,10 @@ use tidegate_ledger::{Filter, Retention, Row};
 
 use super::{CHECKPOINT, SUMS, saved_checkpoint};
 use crate::checkpoint::{Checkpoint, SumsFile, position_of};
+use crate::segment;
 use crate::usage::outbox;
 
-/// Opens the store. Also returns the checkpoint of the file, if that is newer and yet has less usage: 0.6.0 has then started without the history.
+/// Opens the store. Also returns the checkpoint of the file, if that is newer and the store is kept all the same.
 pub(super) fn open(directory: &Path, retention: Retention) -> io::Result<(Totals, Option<Checkpoint>)> {
     let path = directory.join(STORE);
     let store = match Totals::open(&path) {
@@ -30,6 +31,10 @@ pub(super) fn open(directory: &Path, retention: Retention) -> io::Result<(Totals
     let Some(file) = file.filter(|file| position_of(&file.checkpoint) > position_of(&saved)) else { return Ok((store, None)) };
 
     let checkpoint = file.checkpoint.clone();
+    // The journal has what 0.6.0 has served since, and the file lacks the months.
+    if segment::numbers(directory)?.contains(&position_of(&saved).segment) {
+        return Ok((store, Some(checkpoint)));
+    }
     let derived = match derive(directory, file, retention) {
         Ok(derived) => derived,
         Err(error) => {
@@ -41,6 +46,7 @@ pub(super) fn open(directory: &Path, retention: Retention) -> io::Result<(Totals
             return Ok((store, None));
         }
     };
+    // 0.6.0 has started without the history.
     if requests_in(&derived)? < requests_in(&store)? {
         drop(derived);
         database::remove(&directory.join(INCOMING))?;

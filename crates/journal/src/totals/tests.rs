@@ -85,8 +85,15 @@ fn a_standalone_edge_keeps_its_old_file_and_can_go_back_and_forth() {
     assert_eq!(checkpoint::position_of(&file.checkpoint), recovered.end);
     let lifetime = file.rows().map(Result::unwrap).filter(|row| row.period == Period::Total);
     assert_eq!(lifetime.map(|row| row.totals.requests).sum::<u64>(), 103);
+    // 0.6.0 has deleted some old days meanwhile.
+    write_old_file(directory, serve(directory, 2), 99, 5);
+    assert_eq!(requests(&start(directory).0), [5, 105, 105, 105]);
+
     // What 0.6.0 has served since is no longer in the journal.
     write_old_file(directory, serve(directory, 0), 100, 7);
+    for number in 1..=3 {
+        fs::remove_file(segment::path(directory, number)).unwrap();
+    }
     assert_eq!(requests(&start(directory).0), [7, 107, 107, 107]);
 }
 
@@ -98,11 +105,32 @@ fn an_edge_of_a_mesh_keeps_only_open_days_and_loses_nothing_to_a_version_that_st
     write_old_file(directory, position, 100, 2);
     outbox::create(directory, position, Vec::new()).unwrap();
     assert_eq!(requests(&start(directory).0), [2, 2, 102, 102]);
-    assert_eq!(SumsFile::open(&directory.join(SUMS)).unwrap().unwrap().checkpoint.rows, 0);
 
     write_old_file(directory, serve(directory, 3), 0, 3);
+    fs::remove_file(segment::path(directory, 1)).unwrap();
     let (totals, recovered) = start(directory);
     assert_eq!((requests(&totals), recovered.open.len()), ([5, 5, 105, 105], 1));
+}
+
+#[test]
+fn the_old_file_of_an_edge_of_a_mesh_has_its_totals_unless_redis_has_them() {
+    let folder = tempfile::tempdir().unwrap();
+    let directory = folder.path();
+    outbox::create(directory, serve(directory, 2), Vec::new()).unwrap();
+    let file_after_a_start = |has_redis| {
+        start(directory).0.keep_rollback_possible(has_redis).unwrap();
+        let file = SumsFile::open(&directory.join(SUMS)).unwrap().unwrap();
+        let segment = checkpoint::position_of(&file.checkpoint).segment;
+        (segment, file.rows().map(Result::unwrap).filter(|row| row.period == Period::Total).map(|row| row.totals.requests).sum::<u64>())
+    };
+    assert_eq!(file_after_a_start(false), (1, 2));
+    serve(directory, 3);
+    assert_eq!(file_after_a_start(false), (2, 5));
+    serve(directory, 4);
+    assert_eq!(file_after_a_start(false), (2, 5), "the journal has the rest");
+    fs::remove_file(segment::path(directory, 1)).unwrap();
+    assert_eq!(file_after_a_start(false), (3, 9));
+    assert_eq!(file_after_a_start(true), (3, 0));
 }
 
 #[test]

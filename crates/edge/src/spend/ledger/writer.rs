@@ -47,6 +47,7 @@ pub(super) struct Writer {
     /// What goes to control nodes. Without a disk it has no journal to read, and gets the records from here once `hands_over` is set.
     unsent: Option<Arc<Unsent>>,
     hands_over: bool,
+    has_redis: bool,
     /// Requests that have begun and not ended. Those that end before their batch is fetched are never here, and their beginning needs no entry.
     open: HashMap<Key, Open, foldhash::fast::RandomState>,
     /// Bytes that these have delivered, as noted so far. Kept as a sum, because a round must not cost more with every open stream.
@@ -82,6 +83,8 @@ pub(super) struct Results {
     pub(super) totals: Arc<OwnTotals>,
     pub(super) progress: Arc<Progress>,
     pub(super) unsent: Option<Arc<Unsent>>,
+    /// Whether an edge of a mesh has its budgets in Redis.
+    pub(super) has_redis: bool,
 }
 
 impl Writer {
@@ -94,7 +97,7 @@ impl Writer {
         gate: Arc<Gate>,
     ) -> Self {
         let now = Instant::now();
-        let Results { totals, progress, unsent } = results;
+        let Results { totals, progress, unsent, has_redis } = results;
         let safe_ms = totals.retained_ms().unwrap_or(u64::MAX);
         Self {
             retention_clock: RetentionClock::new(safe_ms.min(clock.unix_millis()), clock.micros() / 1_000),
@@ -108,6 +111,7 @@ impl Writer {
             progress,
             disk: None,
             unsent,
+            has_redis,
             hands_over: false,
             open: HashMap::default(),
             noted: 0,
@@ -409,7 +413,12 @@ impl Writer {
         };
         let totals = Arc::clone(&self.totals);
         let seal = totals.seal();
-        if disk.write_checkpoint(Box::new(move || totals.save(seal, &checkpoint, expiry_ms))) {
+        let has_redis = self.has_redis;
+        let save = move || {
+            totals.save(seal, &checkpoint, expiry_ms)?;
+            totals.keep_rollback_possible(has_redis)
+        };
+        if disk.write_checkpoint(Box::new(save)) {
             self.changed = false;
             self.gate.store().finalize_settlements(REPEATED_WITHIN);
         }

@@ -9,7 +9,12 @@ fn writer(config: &LedgerConfig) -> Writer {
     let registry = Registry::new();
     let (store, _) = quota::open(&QuotaConfig::default(), None).unwrap();
     let (gate, _) = Gate::new(store, Arc::new(SystemClock), GateOptions::default(), &registry).unwrap();
-    let results = Results { totals: Arc::new(OwnTotals::in_memory(config.retention()).unwrap()), progress: Arc::default(), unsent: None };
+    let results = Results {
+        totals: Arc::new(OwnTotals::in_memory(config.retention()).unwrap()),
+        progress: Arc::default(),
+        unsent: None,
+        has_redis: false,
+    };
     Writer::new(config, Clock::start(), Arc::new(Batches::new(1, true)), results, LedgerMetrics::register(&registry).unwrap(), gate)
 }
 
