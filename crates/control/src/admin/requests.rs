@@ -29,10 +29,14 @@ pub(super) async fn explain(admin: &Admin, id: &str) -> Result<Explanation> {
     // Each of these waits for an edge that does not respond, so they wait together.
     let (in_memory, policies, edges) =
         tokio::join!(edge_queries::explain(admin, id), edge_queries::notes(admin, id), edge_queries::send_requests(admin));
-    if let Some(found) = in_memory {
-        return Ok(found);
+    let search = || admin.parts.requests.search(Search::Request(id.to_owned()), None);
+    if let Some(remembered) = in_memory {
+        // An erasure does not reach the memory of edges.
+        let stored = if remembered.request.user.is_some() { search().await.ok().and_then(|found| found.request) } else { None };
+        let erased = stored.filter(|stored| stored.request.user.is_none() && stored.request.client_address.is_none());
+        return Ok(erased.unwrap_or(remembered));
     }
-    let found = admin.parts.requests.search(Search::Request(id.to_owned()), None).await?;
+    let found = search().await?;
     if let Some(request) = found.request {
         return Ok(Explanation { policies, ..request });
     }

@@ -37,11 +37,15 @@ fn requests_survive_a_kill_and_a_flood_of_rejections_and_an_erasure_reaches_them
     assert!((10..300).contains(&all.len()), "only the newest of the flood are kept: {}", all.len());
     assert_eq!([&all[0]["id"], &all[1]["id"]], [&served, &rejected]);
 
+    let recent = server.call(&key, "/chat/completions", &of_carl(MODEL)).expect(200).json()["id"].as_str().unwrap().to_owned();
+    let explains_the_user = || machine.run(&format!("explain {recent} --json")).contains("Carl");
+    assert!(explains_the_user());
     let token = std::fs::read_to_string(machine.data("secrets/admin-token")).unwrap();
     let erase = format!("{}/admin/v1/usage/users?user=CARL@example.org", server.url("admin"));
     curl(&["-X", "DELETE", &erase, "--oauth2-bearer", token.trim(), "-H", "x-reason: asked for"]).expect(200);
     assert!(listed(&machine, "--user carl@example.org").is_empty());
-    let erased = &listed(&machine, "--outcome completed")[0];
+    assert!(!explains_the_user());
+    let erased = &listed(&machine, "--outcome completed --ascending")[0];
     assert_eq!([&erased["id"], &erased["user"], &erased["client_address"]], [&json!(served), &Value::Null, &Value::Null]);
     server.stop();
 }
