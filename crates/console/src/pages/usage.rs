@@ -82,7 +82,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let first_kept = cx.note_deleted("Daily totals", &slice.grouped_by(by.value.as_slice()).day_by_day(), &days).await?;
     // Older months have sums but no days, so the table would not add up to the chart.
     let kept = first_kept.unwrap_or_default().clamp(days.start, days.end)..days.end;
-    let periods = periods(&kept, by.value.is_none());
+    let periods = periods(&kept, by.value);
     let mut sums = Sums::load(cx, &slice, by, &periods).await?;
     if cx.format()? == Format::Csv {
         let name = ["key", "person"].contains(&by.name).then(|| format!("{}_name", by.name));
@@ -126,7 +126,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
                 @let advice = if by.name == "user" { "Totals per end user need `ledger.end_users`, and requests with a `user`." } else { "Choose a longer time range, or send a request." };
                 section.card { (ui::empty("No usage in this time range", advice)) }
             } @else {
-                @let title = if periods.iter().any(|period| period.len() > 1) { "Charged per week" } else { "Charged per day" };
+                @let title = chart_title(&periods);
                 (ui::card(title, "", html! { (charts::legend(&data.charged_usd)) (charts::stacked(title, &Axis::of(&data.periods_ms), &data.charged_usd, format::precise_dollars)) }))
                 section.card { (table(cx, &data, by)) (paging.links(&cx.here())) }
             }
@@ -199,11 +199,25 @@ fn slice(cx: &Context<'_>) -> Result<Slice> {
     Ok(Slice::days(&[]).of_key(key.as_deref()).in_region(cx.query.get("region")))
 }
 
-/// Days, or ISO weeks for a long range.
-fn periods(days: &Range<u32>, daily: bool) -> Vec<Range<u32>> {
-    let is_start = |day: &u32| daily || days.len() <= 92 || *day == days.start || *day == breakdown::monday(*day);
+/// Days, or ISO weeks for a long range. Keys have stored sums by month, so their long ranges have months.
+fn periods(days: &Range<u32>, by: Option<Facet>) -> Vec<Range<u32>> {
+    let start_of = |day: u32| match by {
+        None => day,
+        Some(_) if days.len() <= 92 => day,
+        Some(Facet::Key) => Month::containing(Period::Day(day).begins_ms()).days().start,
+        Some(_) => breakdown::monday(day),
+    };
+    let is_start = |day: &u32| *day == days.start || *day == start_of(*day);
     let starts: Vec<u32> = days.clone().filter(is_start).chain([days.end]).collect();
     starts.windows(2).map(|pair| pair[0]..pair[1]).collect()
+}
+
+fn chart_title(periods: &[Range<u32>]) -> &'static str {
+    match periods.iter().map(Range::len).max() {
+        Some(8..) => "Charged per month",
+        Some(2..) => "Charged per week",
+        _ => "Charged per day",
+    }
 }
 
 fn dates(cx: &Context<'_>, data: &Usage) -> Markup {

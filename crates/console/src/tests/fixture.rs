@@ -111,8 +111,7 @@ impl Fixture {
             Budgets::of(&[Limit::new(scope, Dimension::Spend(Window::Day), dollars * 1_000_000)], &Default::default())
         };
         let mapping = MappingInfo { workspace: Some("search".into()), budgets: daily(Scope::Key, 4), ..MappingInfo::default() };
-        let issuer =
-            IssuerInfo { name: "idp".into(), issuer: "https://idp.test".into(), mappings: vec![mapping], ..IssuerInfo::default() };
+        let issuer = IssuerInfo { name: "idp".into(), issuer: "https://idp.test".into(), mappings: vec![mapping], ..IssuerInfo::default() };
         let team = |organisation: &str, workspace: Option<&str>| Team {
             organisation: organisation.into(),
             workspace: workspace.map(Into::into),

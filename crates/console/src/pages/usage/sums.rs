@@ -128,8 +128,7 @@ impl Sums {
             names.clone().zip(0..).collect()
         };
         let mut charged = vec![vec![Money::ZERO; periods.len()]; charted.len()];
-        let mut add = |row: &Row| {
-            let period = periods.partition_point(|period| period.end <= row.period.number());
+        let mut add = |period: usize, row: &Row| {
             if facet == Facet::User {
                 self.by_period[period].add(&Figures::of(&row.totals));
             }
@@ -137,12 +136,17 @@ impl Sums {
                 charged[*position][period] += row.totals.charged;
             }
         };
-        let slice = slice.grouped_by(&[facet]).day_by_day();
-        if facet == Facet::Key {
-            let keys: BTreeSet<&str> = positions.keys().copied().collect();
-            cx.data.scan_keys(&slice, &keys, &span(periods), &mut add).await?;
+        let slice = slice.grouped_by(&[facet]);
+        let keys: BTreeSet<&str> = positions.keys().copied().collect();
+        let mut add_day = |row: &Row| add(periods.partition_point(|period| period.end <= row.period.number()), row);
+        if facet != Facet::Key {
+            cx.data.scan(&slice.day_by_day(), &span(periods), &mut add_day).await?;
+        } else if periods.iter().all(|period| period.len() == 1) {
+            cx.data.scan_keys(&slice.day_by_day(), &keys, &span(periods), &mut add_day).await?;
         } else {
-            cx.data.scan(&slice, &span(periods), &mut add).await?;
+            for (at, month) in periods.iter().enumerate() {
+                cx.data.scan_keys(&slice, &keys, month, &mut |row| add(at, row)).await?;
+            }
         }
 
         let rest =
