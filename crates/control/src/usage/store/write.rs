@@ -46,8 +46,9 @@ impl OpenStore {
         Ok(Self { totals: Arc::new(totals), rollback: None, buffer_bytes })
     }
 
-    /// For a store that readers have not got.
+    /// For a store that readers have not got. It is flushed, so that the next start need not count its log again.
     pub(super) fn into_totals(self) -> io::Result<Totals> {
+        self.totals.write(flush)?;
         Arc::into_inner(self.totals).ok_or_else(|| io::Error::other("the usage totals are still being read"))
     }
 
