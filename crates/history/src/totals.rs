@@ -39,7 +39,7 @@ use names::NameIds;
 use plan::Plan;
 pub use plan::{Question, Series};
 pub use query::Scan;
-pub use records::Records;
+pub use records::{Records, VisitEntry};
 pub use schema::Feed;
 pub use unflushed::Staged;
 use unflushed::Unflushed;

@@ -88,7 +88,7 @@ impl Admin {
         let (sender, chunks) = mpsc::channel(1);
         let admin = self.clone();
         // It ends with the last row, or when the receiver is dropped.
-        tokio::spawn(async move {
+        self.parts.tasks.spawn("usage-chunks", async move {
             if let Err(error) = admin.send_usage(&query, sender.clone()).await {
                 let _ = sender.send(Err(error)).await;
             }

@@ -12,7 +12,9 @@ use tidegate_proto::v1::{
 };
 use tidegate_runtime::mesh::{MeshName, Peer, Role};
 use tokio::sync::mpsc;
+use tokio_stream::StreamExt;
 use tokio_stream::wrappers::ReceiverStream;
+use tonic::codegen::BoxStream;
 use tonic::{Request, Response, Status};
 
 use super::node::{MeshUsage, UsageError};
@@ -37,7 +39,7 @@ impl MeshUsage {
 
 #[tonic::async_trait]
 impl UsageStore for MeshUsage {
-    type CopyStream = ReceiverStream<Result<UsageChunk, Status>>;
+    type CopyStream = BoxStream<UsageChunk>;
 
     async fn report(&self, request: Request<UsageUpload>) -> Result<Response<UsageEmpty>, Status> {
         let certificate = admit(&request, Role::Edge)?.cloned();
@@ -131,15 +133,11 @@ impl UsageStore for MeshUsage {
     async fn copy(&self, request: Request<UsageEmpty>) -> Result<Response<Self::CopyStream>, Status> {
         admit(&request, Role::Control)?;
         let (sender, chunks) = mpsc::channel(CHUNKS_AHEAD);
-        let mut out = io::BufWriter::with_capacity(CHUNK_BYTES, ChunkWriter(sender.clone()));
+        let mut out = io::BufWriter::with_capacity(CHUNK_BYTES, ChunkWriter(sender));
         let usage = self.clone();
-        // It ends with the dump, or when the caller leaves.
-        tokio::spawn(async move {
-            if let Err(error) = usage.blocking(move |store| store.dump_to(&mut out)).await {
-                let _ = sender.send(Err(error.into())).await;
-            }
-        });
-        Ok(Response::new(ReceiverStream::new(chunks)))
+        let dumping = async move { usage.blocking(move |store| store.dump_to(&mut out)).await.err() };
+        let failure = tokio_stream::once(dumping).then(|dumping| dumping).filter_map(|error| Some(Err(error?.into())));
+        Ok(Response::new(Box::pin(ReceiverStream::new(chunks).merge(failure))))
     }
 }
 

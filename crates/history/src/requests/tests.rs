@@ -33,13 +33,13 @@ fn rejected(at: u64, number: u64, key: &str) -> GenerationRecord {
 fn varied(number: u64) -> GenerationRecord {
     let pick = |names: &[&str]| names[number as usize % names.len()].to_owned();
     let mut record = GenerationRecord {
-        key: if number % 101 == 0 { "rare".into() } else { pick(&["ann", "bob"]) },
+        key: if number.is_multiple_of(101) { "rare".into() } else { pick(&["ann", "bob"]) },
         organisation: Some("acme".into()),
-        workspace: (number % 7 > 0).then(|| pick(&["lab", "lab", "ops"])),
+        workspace: (!number.is_multiple_of(7)).then(|| pick(&["lab", "lab", "ops"])),
         model: pick(&["a", "b", "a", "c:free", "a"]),
         region: pick(&["eu", "us", "eu"]),
         app_title: Some(pick(&["Éditeur", "shell"])),
-        external_user: (number % 13 == 0).then(|| "carl".into()),
+        external_user: (number.is_multiple_of(13)).then(|| "carl".into()),
         client_address: vec![10, 0, 0, (number % 11) as u8].into(),
         generation_us: Some(number * 7_919 % 1_000 * 1_000),
         ..served(START + number / 3, number)

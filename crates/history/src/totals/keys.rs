@@ -13,7 +13,7 @@ use tidegate_ledger::Period;
 use super::names::Names;
 use super::schema::{Feed, Grain, Kind, Table};
 use super::unflushed::{END, decode, each_name};
-use super::{Reader, Staged, damaged};
+use super::{Reader, Staged, VisitEntry, damaged};
 
 /// A list of rows. The values are first bytes of keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -128,7 +128,7 @@ impl List {
 
 impl Reader<'_> {
     /// Visits the rows that are in the database, without those in memory. A key of [`List::Keys`] may come twice.
-    pub fn export(&self, format: Format, visit: &mut dyn FnMut(&[u8], &[u8]) -> io::Result<()>) -> io::Result<()> {
+    pub fn export(&self, format: Format, visit: VisitEntry<'_>) -> io::Result<()> {
         let mut known = Names::default();
         let mut names: [Vec<u8>; Facet::COUNT] = Default::default();
         for list in format.lists() {

@@ -8,6 +8,9 @@ use rusqlite::{Connection, OptionalExtension};
 use super::damaged;
 use crate::database::{Error, Result};
 
+/// Gets a key and its value.
+pub type VisitEntry<'a> = &'a mut dyn FnMut(&[u8], &[u8]) -> io::Result<()>;
+
 /// The records, as a reader or a transaction sees them.
 #[derive(Clone, Copy)]
 pub struct Records<'a>(pub(super) &'a Connection);
@@ -29,7 +32,7 @@ impl Records<'_> {
     }
 
     /// Visits the keys that start with `prefix`, in order, each with its value.
-    pub fn visit(self, prefix: &[u8], visit: &mut dyn FnMut(&[u8], &[u8]) -> io::Result<()>) -> io::Result<()> {
+    pub fn visit(self, prefix: &[u8], visit: VisitEntry<'_>) -> io::Result<()> {
         let mut read = || -> Result<()> {
             let mut statement = self.0.prepare_cached("SELECT key, value FROM records WHERE key >= ? ORDER BY key")?;
             let mut rows = statement.query([prefix])?;

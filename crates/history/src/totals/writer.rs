@@ -295,7 +295,7 @@ impl<'a> Writer<'a> {
             if keys.is_empty() {
                 continue;
             }
-            keys.sort_unstable_by(|a, b| a.0.cmp(&b.0));
+            keys.sort_unstable_by_key(|(key, _)| *key);
 
             let values = "?, ".repeat(table.facets.len() + 1);
             let mut statement = self.connection.prepare_cached(&format!("INSERT INTO {} VALUES ({values}?) {UPSERT}", table.name))?;

@@ -4,7 +4,7 @@ use std::io::{self, BufRead, BufReader, BufWriter, Read, Write};
 
 use prost::Message;
 use tidegate_history::totals::keys::Format;
-use tidegate_history::totals::{Reader, Totals};
+use tidegate_history::totals::{Reader, Totals, VisitEntry};
 use tidegate_proto::v1::UsageStoreHead;
 
 use super::layout::HEAD;
@@ -36,7 +36,7 @@ pub(super) fn read(dump: &mut dyn BufRead, empty: Totals) -> io::Result<Totals> 
 }
 
 /// Visits the head, the records and the totals. The head comes again at the end, with the size that format 1 needs.
-pub(super) fn export(reader: &Reader<'_>, format: Format, visit: &mut dyn FnMut(&[u8], &[u8]) -> io::Result<()>) -> io::Result<()> {
+pub(super) fn export(reader: &Reader<'_>, format: Format, visit: VisitEntry<'_>) -> io::Result<()> {
     let mut head = UsageStoreHead { format: format as u32, database_id: 0, bytes: 0, ..reader.head };
     visit(HEAD, &head.encode_to_vec())?;
     let mut counted = |key: &[u8], value: &[u8]| {
