@@ -1,7 +1,7 @@
 //! A restriction is rejected when it is written, or it binds.
 
 use serde_json::{Value, json};
-use tidegate_provider_sim::{Sim, SimSpec, Timing};
+use tidegate_provider_sim::{Fault, Sim, SimSpec, Timing};
 use tidegate_testkit::wait::blocking::until;
 
 use super::rig::{MODEL, Machine, Response, Server};
@@ -105,10 +105,10 @@ fn the_model_of_a_server_is_looked_up_once_the_server_has_listed_its_models() {
     let machine = Machine::new();
     let server = machine.serve("");
     machine.add_provider();
-    // It lists nothing until it accepts the edge.
     let models = vec!["Qwen/Qwen3-32B".to_owned(), "phi-4".to_owned()];
-    let spec = SimSpec { models, keys: vec!["other".to_owned()], timing: Timing::instant(), ..SimSpec::default() };
+    let spec = SimSpec { models, timing: Timing::instant(), ..SimSpec::default() };
     let gpu = machine.runtime.block_on(async { Sim::start(spec) }).unwrap();
+    gpu.set_fault(Some(Fault::Refuse));
     let provider = json!({ "inherits": "vllm", "base_url": format!("{}/v1", gpu.url()), "server": { "refresh": "1s" } });
     machine.run(apply(&machine, &json!({ "providers": { "gpu": provider } })));
     let allowing = |name: &str| with_policy(&machine, &json!({ "allowed_models": [name] }));
@@ -117,7 +117,7 @@ fn the_model_of_a_server_is_looked_up_once_the_server_has_listed_its_models() {
     let status = || String::from_utf8(machine.tidegate("status").output().unwrap().stdout).unwrap();
     assert!(!status().contains("has a fault"), "{}", status());
 
-    gpu.set_keys(Vec::new());
+    gpu.set_fault(None);
     until("the list of the server", || status().contains("no model `gpu/qwen3-23b`"));
     let is_accepted =
         || machine.tidegate(&format!("keys create --name wrong {}", allowing("gpu/phi-5"))).output().unwrap().status.success();
