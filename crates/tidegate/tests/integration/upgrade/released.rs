@@ -132,7 +132,14 @@ fn a_standalone_edge_keeps_its_usage_over_an_upgrade_and_a_rollback_without_its_
         mesh.stop(edge, "TERM");
         if binary == current() {
             let mut command = Command::new(binary);
-            assert!(command.args(["edge", "--prepare-rollback", "--config"]).arg(mesh.path("edge-2.yaml")).status().unwrap().success());
+            assert!(
+                command
+                    .args(["edge", "--prepare-rollback", "--config", "edge-2.yaml"])
+                    .current_dir(mesh.path(""))
+                    .status()
+                    .unwrap()
+                    .success()
+            );
         }
         // As after `ledger.keep`.
         let directory = mesh.path("data/edge-2/ledger");
