@@ -26,7 +26,8 @@ pub(super) async fn is_only_reserved(shared: &Shared, principal: &Principal, buc
     due.add(principal.counted_as(), &principal.resolve(&state.owners), &spent, now, &mut since);
     // Totals that cannot be read now only make the line wait, and ask again.
     if let Some(totals) = shared.stored_totals() {
-        let mesh = MeshRegion { totals, region: &shared.region, counts_region: shared.counts_region(), waits_for_flux: false };
+        let mesh =
+            MeshRegion { totals, region: &shared.region, counts_region: shared.counts_region(), waits_for_flux: false, waiting: None };
         drop(due.raise_to_mesh(&mesh, &spent, now).await);
     }
     due.most_spent(&spent, now).await.map_or(true, |used| used.is_some_and(|used| used.saturating_add(wanted) <= bucket.limit.amount))

@@ -158,7 +158,7 @@ impl Counters {
         let spent = spent_at(shared, &state, Bound::Lower);
         let gate = shared.spend.quotas.gate();
         let now = shared.clock.unix_micros();
-        let mesh = MeshRegion { totals, region: &shared.region, counts_region: true, waits_for_flux: true };
+        let mesh = MeshRegion { totals, region: &shared.region, counts_region: true, waits_for_flux: true, waiting: None };
         if matches!(due.raise_to_mesh(&mesh, &spent, now).await, Ok(true)) && gate.all_settled(SETTLED_WITHIN).await {
             restore(gate.store().as_ref(), &due, &spent, now).await;
         }
@@ -190,13 +190,14 @@ impl Counters {
         if let Some(totals) = shared.stored_totals() {
             let shares_counters = shared.config.quota.is_shared();
             let waits_for_flux = shares_counters && self.in_flux_since.is_none_or(|since| since.elapsed() < FLUX_ENDS_WITHIN);
-            let mesh = MeshRegion { totals, region: &shared.region, counts_region: shared.counts_region(), waits_for_flux };
+            let counts_region = shared.counts_region();
+            let mesh = MeshRegion { totals, region: &shared.region, counts_region, waits_for_flux, waiting: Some(earlier_spend) };
             // Counters in memory are this edge's alone, and its own usage totals open them without waiting for anybody.
             if !shares_counters && !lacked_mesh {
                 restore(gate.store().as_ref(), &due, &spent, now).await;
                 if spent.own.is_new() {
                     earlier_spend.begin_asking(Fallback::OnStoreDown);
-                } else if shared.counts_region() {
+                } else if counts_region {
                     // The only edge has its control node at hand, which has more after a restore.
                     earlier_spend.begin_asking(Fallback::OwnTotals);
                 } else {

@@ -77,7 +77,13 @@ pub(crate) async fn restore_spend(shared: &Shared, state: &RoutingState, princip
     let mut is_complete = true;
     if let Some(totals) = shared.stored_totals() {
         let shares_counters = shared.config.quota.is_shared();
-        let mesh = MeshRegion { totals, region: &shared.region, counts_region: shared.counts_region(), waits_for_flux: shares_counters };
+        let mesh = MeshRegion {
+            totals,
+            region: &shared.region,
+            counts_region: shared.counts_region(),
+            waits_for_flux: shares_counters,
+            waiting: None,
+        };
         is_complete = matches!(tokio::time::timeout(TIMEOUT, due.raise_to_mesh(&mesh, &spent, now)).await, Ok(Ok(true)));
         if !is_complete && shares_counters {
             due.remove_prepaid();

@@ -44,6 +44,16 @@ impl EarlierSpend {
         }
     }
 
+    /// A large company takes many questions, so requests go on waiting while control nodes respond.
+    pub(crate) fn note_response(&self) {
+        self.phase.send_if_modified(|phase| {
+            if let Phase::Asking(until, _) = phase {
+                *until = Instant::now() + CONTROL_TIMEOUT;
+            }
+            false
+        });
+    }
+
     pub(crate) fn set_known(&self) {
         self.set(Phase::Known);
     }
@@ -66,9 +76,12 @@ impl EarlierSpend {
         }
         let mut phases = self.phase.subscribe();
         let _ = timeout(READ_TIMEOUT, async { phases.wait_for(|phase| *phase != Phase::Reading).await.is_ok() }).await;
-        let phase = *phases.borrow();
-        if let Phase::Asking(until, _) = phase {
+        let mut phase = *phases.borrow();
+        while let Phase::Asking(until, _) = phase
+            && Instant::now() < until
+        {
             let _ = timeout_at(until, async { phases.wait_for(|phase| *phase == Phase::Known).await.is_ok() }).await;
+            phase = *phases.borrow();
         }
         if self.is_known() || matches!(phase, Phase::Asking(_, Fallback::OwnTotals)) {
             return Ok(());
@@ -85,7 +98,7 @@ impl EarlierSpend {
 
 /// Several times what a million budgets take.
 const READ_TIMEOUT: Duration = Duration::from_secs(60);
-/// From the first question to control nodes. Later requests do not wait.
+/// From the first question to control nodes, or their last response. Later requests do not wait.
 const CONTROL_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[cfg(test)]
@@ -122,5 +135,22 @@ mod tests {
             let request = async { (spend.wait(&limits, limits.select_all()).await.is_ok(), start.elapsed().as_secs()) };
             assert_eq!(tokio::join!(request, restoring).0, expected, "{dimension:?} {on_store_down:?}");
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_budget_waits_for_as_long_as_control_nodes_respond() {
+        let limits = limits(Dimension::Spend(Window::Month), StoreDown::Local);
+        let spend = EarlierSpend::default();
+        spend.begin_reading();
+        spend.begin_asking(Fallback::OnStoreDown);
+        let start = Instant::now();
+        let responding = async {
+            for _ in 0..3 {
+                tokio::time::sleep(Duration::from_secs(4)).await;
+                spend.note_response();
+            }
+        };
+        let request = async { (spend.wait(&limits, limits.select_all()).await.is_ok(), start.elapsed().as_secs()) };
+        assert_eq!(tokio::join!(request, responding).0, (true, 17));
     }
 }

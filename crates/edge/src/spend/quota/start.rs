@@ -17,6 +17,7 @@ use tidegate_quota::{
 use tonic::Status;
 
 use super::Restored;
+use super::earlier_spend::EarlierSpend;
 use crate::active_config::auth::{Account, Membership, Principal};
 use crate::active_config::state::RoutingState;
 use crate::config::{QuotaConfig, StoreConfig};
@@ -252,6 +253,9 @@ impl Budgets {
                 has_hours.push(before.is_some());
             }
             let (results, is_in_flux) = mesh.totals.for_budgets(mesh.region, questions).await?;
+            if let Some(waiting) = mesh.waiting {
+                waiting.note_response();
+            }
             if is_in_flux && mesh.waits_for_flux {
                 return Ok(false);
             }
@@ -277,6 +281,8 @@ pub(crate) struct MeshRegion<'a> {
     pub(crate) counts_region: bool,
     /// Totals that are in flux are not used.
     pub(crate) waits_for_flux: bool,
+    /// Holds back requests until these totals are read.
+    pub(crate) waiting: Option<&'a EarlierSpend>,
 }
 
 /// Each may take two questions.
