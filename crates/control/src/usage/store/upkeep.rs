@@ -35,8 +35,9 @@ impl Upkeep {
         let epoch = open.totals.epoch();
         let everywhere = self.copied.iter().map(|at| if at.epoch == epoch { at.index } else { 0 }).min().unwrap_or(u64::MAX);
         let trimmed = open.totals.head().trimmed;
+        // The next transaction begins the write-ahead log anew, so a start after a crash need not read this large one.
+        open.totals.write(write::flush)?;
         let has_more = open.totals.write(|writer| {
-            write::flush(writer)?;
             for edge in writer.records().all::<UsageEdge>(&[layout::EDGE])? {
                 if self.now_ms.saturating_sub(edge.until_ms) > EDGE_KEPT_MS {
                     writer.remove(&layout::edge_key(&edge))?;
