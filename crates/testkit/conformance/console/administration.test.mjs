@@ -275,12 +275,15 @@ test("a failed request is found by its key's name, without the provider's messag
   const [{ id }] = await waitFor("it is listed", async () => (await search()).length && search());
   const { error } = await json(page, url(`/requests/${id}`));
   assert.ok(error.message && error.provider_message);
+  await page.goto(url(`/requests?q=${id}`));
+  await page.getByRole("region", { name: "Endpoints that were considered" }).waitFor();
   await server.stop();
   await serve();
   assert.equal((await search())[0].id, id);
   await page.goto(url(`/requests?q=${id}`));
   assert.equal(await page.locator("dt:text('The client got') + dd").innerText(), error.message);
   assert.equal(await page.locator("dt:text('The provider said')").count(), 0);
-  await page.getByRole("region", { name: "Endpoints that were considered" }).waitFor();
+  await page.getByRole("heading", { name: "Attempts" }).waitFor();
+  await page.getByText("Its routing decision was only in memory").waitFor();
   await assertAccessible(page);
 });
