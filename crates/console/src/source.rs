@@ -82,7 +82,7 @@ pub trait Source: Send + Sync + 'static {
     fn counters(&self, query: CounterQuery) -> BoxFuture<'_, Result<BudgetList>>;
     /// Those with a budget whose newest spend the usage totals may lack.
     fn active_consumers(&self) -> BoxFuture<'_, Vec<Consumer>>;
-    /// The key's own spend limits. Keys with the same [`KeyInfo::policy`] have the same.
+    /// The key's own spend limits. Keys with the same policy have the same.
     fn budgets_of(&self, key: &KeyInfo) -> Budgets {
         key_policy(&key.policy).map(|policy| Budgets::of(&policy.limits, &policy.rules)).unwrap_or_default()
     }
