@@ -113,7 +113,11 @@ def test_each_region_serves_an_idle_customer_without_the_leader(reseller):
     person = reseller.customer(100)
     shares = f"/quota/shares?key={person.name}"
     assert Agent(person).ask("eu-1") == 200
-    operations = ("eu-1 operations", "us-1 operations")
-    wait_until("parts", lambda: not all(reseller.regions.json(edge, shares)["limits"][0]["share"] for edge in operations))
+
+    def has_part(edge):
+        # An edge may have the key a moment before the top-up, and lists no limit then.
+        return any(limit["share"] for limit in reseller.regions.json(f"{edge} operations", shares)["limits"])
+
+    wait_until("parts", lambda: [edge for edge in ("eu-1", "us-1") if not has_part(edge)])
     with reseller.regions.without("control"):
         assert {Agent(person).ask(edge) for edge in EDGES} == {200}
