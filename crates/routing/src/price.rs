@@ -27,13 +27,16 @@ impl Price {
         self.prompt as f64 * f64::from(prompt_tokens) + self.completion as f64 * f64::from(output_tokens) + self.request as f64
     }
 
-    /// How many times as much a turn of a conversation costs if it misses the prompt cache. Expected prices leave the cache out for all endpoints
-    /// alike, so this is the factor for one that has lost it.
-    pub(crate) fn cost_of_cache_misses(&self, prompt_tokens: u32, output_tokens: u32) -> f64 {
+    /// The same for a turn of a conversation, most of whose prompt comes from the cache.
+    pub fn expected_with_cache(&self, prompt_tokens: u32, output_tokens: u32) -> f64 {
         let discount = self.prompt.saturating_sub(self.cache_read.unwrap_or(self.prompt)) as f64;
-        let saved = discount * CACHED_SHARE * f64::from(prompt_tokens);
-        let full = self.expected(prompt_tokens, output_tokens);
-        if saved > 0.0 { full / (full - saved) } else { 1.0 }
+        self.expected(prompt_tokens, output_tokens) - discount * CACHED_SHARE * f64::from(prompt_tokens)
+    }
+
+    /// How many times as much that turn costs if it misses the prompt cache.
+    pub(crate) fn cost_of_cache_misses(&self, prompt_tokens: u32, output_tokens: u32) -> f64 {
+        let cached = self.expected_with_cache(prompt_tokens, output_tokens);
+        if cached > 0.0 { self.expected(prompt_tokens, output_tokens) / cached } else { 1.0 }
     }
 
     /// Whether the same prompt is cheaper at this endpoint the second time, because of its prompt cache.
@@ -42,8 +45,8 @@ impl Price {
     }
 }
 
-/// Of the prompts of a conversation with a working cache.
-const CACHED_SHARE: f64 = 0.8;
+/// Of the prompts of a conversation of 20 turns with a working cache.
+const CACHED_SHARE: f64 = 0.95;
 
 /// Upper bounds a client accepts, in the units of [`Price`]. `None` is no bound.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

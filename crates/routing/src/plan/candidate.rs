@@ -53,7 +53,11 @@ impl Candidate {
             endpoint: index,
             model,
             rank: Rank::new(snapshot, intent, index, model),
-            price: endpoint.price.expected(prompt, output),
+            price: if intent.needs.reuses_prompt {
+                endpoint.price.expected_with_cache(prompt, output)
+            } else {
+                endpoint.price.expected(prompt, output)
+            },
             state: CandidateState::Untried,
         }
     }

@@ -457,6 +457,21 @@ fn a_conversation_keeps_its_account() {
 }
 
 #[test]
+fn a_conversation_is_weighed_by_its_cached_price_and_a_single_request_by_the_list_price() {
+    let mut endpoints = vec![endpoint("plain", 800_000), endpoint("caching", 1_000_000)];
+    endpoints[1].price.cache_read = Some(100_000);
+    let world = World::new(endpoints);
+    for (reuses_prompt, cheapest, share) in [(true, "caching", 0.9..1.0), (false, "plain", 0.3..0.5)] {
+        let long = |intent: &mut Intent| intent.needs = crate::Needs { prompt_tokens: 30_000, reuses_prompt, ..intent.needs };
+        let got = world.share("caching", 1_000, long);
+        assert!(share.contains(&got), "{got}");
+        let mut floor = preferring(&world, 1, r#"{"sort":"price"}"#);
+        long(&mut floor);
+        assert_eq!(world.first(floor), cheapest);
+    }
+}
+
+#[test]
 fn the_conversations_endpoint_goes_first_while_it_pays() {
     let mut endpoints = three_endpoints();
     endpoints[2].price.cache_read = Some(300_000);

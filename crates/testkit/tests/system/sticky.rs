@@ -179,6 +179,22 @@ async fn when_its_endpoint_fails_a_conversation_settles_elsewhere() {
 }
 
 #[tokio::test]
+async fn after_a_fault_a_conversation_returns_to_the_cheaper_endpoint() {
+    let dearer = |p: &mut ProviderDraft| {
+        p.endpoint = Box::new(|endpoint| endpoint.prices.cache_read = Some(Rate::per_million_usd("0.5").expect("a price")));
+    };
+    let mesh = Topology::new().with(|t| t.settings.retry_reserve = 1e6).provider("a", rewarding).provider("b", dearer).start().await;
+    let request = with(conversation("tides"), json!({ "session_id": "one" }));
+    settle(&mesh, &request, "a").await;
+
+    mesh.sim("a").set_fault(Some(Fault::Status { status: 500, retry_after: None }));
+    assert_eq!(served_by(&mesh, &request).await, "b");
+    mesh.sim("a").set_fault(None);
+
+    assert_eq!(served_by(&mesh, &request).await, "a");
+}
+
+#[tokio::test]
 async fn stickiness_belongs_to_a_key_a_model_and_a_variant() {
     let mesh = twins(forgetful).model("n").with(|t| t.more_keys.push(key("other", "tg_other_key_of_the_test"))).start().await;
     let other = mesh.client().with_key("tg_other_key_of_the_test");

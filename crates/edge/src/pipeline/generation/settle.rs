@@ -295,10 +295,10 @@ impl Generation {
             }
             return;
         }
-        // After a spill, it returns to a cheaper endpoint for as long as that has its cache.
-        let price = |endpoint| self.context.state.target(endpoint).prices.prompt;
-        let has_spilled = self.passes.as_ref().is_some_and(|passes| passes.spilled_from.is_some());
-        if has_spilled && self.cached_at().is_some_and(|home| price(home) < price(last.plan.endpoint)) {
+        // After a spill or a fault, it returns to a cheaper endpoint for as long as that has its cache. A class keeps to one model.
+        let price = |endpoint| self.context.state.endpoint(endpoint).price.expected_with_cache(1, 0);
+        let may_return = !self.admission.is_of_class || self.passes.as_ref().is_some_and(|passes| passes.spilled_from.is_some());
+        if may_return && self.cached_at().is_some_and(|home| price(home) < price(last.plan.endpoint)) {
             return;
         }
         let endpoint = self.context.state.endpoint(last.plan.endpoint);

@@ -62,6 +62,10 @@ fn intent(request: &ModelRequest<'_>) -> Result<Intent, EdgeError> {
     let mut intent = constraints(request)?;
     // Set even before an endpoint is known: later requests must use the account whose prompt cache the first one warms.
     intent.affinity = request.conversation.map(|key| Affinity { key, endpoint: sticky_endpoint(key), placement: placement(key) });
+    intent.needs.reuses_prompt = intent.affinity.is_some()
+        && u64::from(intent.needs.prompt_tokens) >= CACHED_TOKENS
+        && call.api().task() == Task::Converse
+        && (request.session_named || intent.needs.parameters.has_tools() || call.turn().is_later);
     if worker.shared.health.quality.moves_traffic() {
         intent.poor = poor_quality(request);
     }
@@ -283,6 +287,7 @@ pub(crate) fn needs_of(call: &Call) -> Needs {
         buffered: is_slow || !call.stream(),
         effort: if parameters.has_reasoning() { effort_of(call) } else { ReasoningEffort::Unset },
         has_server_tools: call.paid_options().is_some_and(|paid| !paid.tools.is_empty()),
+        reuses_prompt: false,
         scope: scope_of(call),
     }
 }
