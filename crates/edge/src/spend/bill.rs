@@ -75,7 +75,9 @@ impl<'a> Delivered<'a> {
 
     /// Whether the provider did work that it bills even without output tokens.
     fn has_other_work(&self) -> bool {
-        self.extras.is_some_and(|extras| !extras.steps.is_empty() || extras.metered.iter().any(|metered| metered.quantity > 0))
+        self.extras.is_some_and(|extras| {
+            extras.is_billed_refusal || !extras.steps.is_empty() || extras.metered.iter().any(|metered| metered.quantity > 0)
+        })
     }
 
     /// Tokens, and whether they are an estimate. If the provider reports no usage, the bytes that went over the wire are counted. If it reports

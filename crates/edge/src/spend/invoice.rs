@@ -133,8 +133,6 @@ pub(crate) fn missing_price(asked: &PaidOptions, task: Task, target: &Target, st
     if target.charges_reported_cost() {
         return None;
     }
-    let options = requested(Some(asked), target);
-    let lacks_unit = |unit: &str| target.prices.highest_unit_rate(unit, &options).is_none();
     let named = [
         ("service_tier", PriceOption::ServiceTier, asked.service_tier.as_deref()),
         ("speed", PriceOption::Speed, asked.speed.as_deref()),
@@ -143,7 +141,18 @@ pub(crate) fn missing_price(asked: &PaidOptions, task: Task, target: &Target, st
     ];
     let option =
         named.into_iter().find_map(|(field, option, value)| Some((field, value.filter(|value| !target.has_price(option, value))?)));
-    let cache = (asked.long_cache && lacks_unit(Metered::CACHE_WRITE_12H)).then_some(("prompt_cache_options", "12h"));
+    let lacks_long_cache = || target.prices.highest_unit_rate(Metered::CACHE_WRITE_12H, &requested(Some(asked), target)).is_none();
+    let cache = (asked.long_cache && lacks_long_cache()).then_some(("prompt_cache_options", "12h"));
+    option.or(cache).map(|(field, what)| (field, what.to_owned())).or_else(|| missing_unit_price(asked, task, target, state))
+}
+
+/// The same for tools and media alone. They would be free, whereas the tokens of an unpriced option still cost the base price.
+pub(crate) fn missing_unit_price(asked: &PaidOptions, task: Task, target: &Target, state: &RoutingState) -> Option<(&'static str, String)> {
+    if target.charges_reported_cost() {
+        return None;
+    }
+    let options = requested(Some(asked), target);
+    let lacks_unit = |unit: &str| target.prices.highest_unit_rate(unit, &options).is_none();
     let tool = asked.tools.iter().find(|tool| match tool.cost {
         ToolCost::Free => false,
         ToolCost::PerUse(unit) => lacks_unit(unit),
@@ -152,11 +161,7 @@ pub(crate) fn missing_price(asked: &PaidOptions, task: Task, target: &Target, st
         ToolCost::Unknown => true,
     });
     let unit = asked.media.as_ref().and_then(|work| billed_unit(task, work, 0, &target.prices)).filter(|(unit, _)| lacks_unit(unit));
-    option
-        .or(cache)
-        .or(unit.map(|(unit, _)| ("model", unit)))
-        .or(tool.map(|tool| ("tools", tool.name.as_str())))
-        .map(|(field, what)| (field, what.to_owned()))
+    unit.map(|(unit, _)| ("model", unit)).or(tool.map(|tool| ("tools", tool.name.as_str()))).map(|(field, what)| (field, what.to_owned()))
 }
 
 fn image_model(asked: &PaidOptions) -> Option<&str> {

@@ -18,7 +18,7 @@ use crate::pipeline::explain;
 use crate::pipeline::inspection::CACHED_TOKENS;
 use crate::pipeline::model_name::in_other_regions;
 use crate::pipeline::model_name::slugs;
-use crate::spend::invoice::missing_price;
+use crate::spend::invoice::{missing_price, missing_unit_price};
 
 /// Rejects a request that no endpoint can serve.
 pub(crate) fn run(request: &mut ModelRequest<'_>) -> Result<Box<Plan>, EdgeError> {
@@ -81,7 +81,7 @@ fn constraints(request: &ModelRequest<'_>) -> Result<Intent, EdgeError> {
     let ModelRequest { state, call, models, variant_sort, .. } = request;
     let defaults = &state.config.defaults;
     let mut rejecting = rejecting(request);
-    if defaults.refuse_unpriced {
+    if defaults.refuse_unpriced || request.principal.account().credits.is_some() {
         rejecting.extend(unpriced(request)?);
     }
     let mut needs = needs_of(call);
@@ -174,11 +174,16 @@ fn unpriced(request: &ModelRequest<'_>) -> Result<Vec<(EndpointIndex, &'static s
     let ModelRequest { state, call, models, .. } = request;
     let Some(asked) = call.paid_options() else { return Ok(Vec::new()) };
     let endpoints = || models.iter().flat_map(|model| state.snapshot.endpoints_of(*model)).copied();
-    let missing: Vec<_> = endpoints()
-        .filter_map(|endpoint| Some((endpoint, missing_price(asked, call.api().task(), state.target(endpoint), state)?)))
-        .collect();
+    let is_for_everybody = state.config.defaults.refuse_unpriced;
+    let missing_at = |endpoint| match state.target(endpoint) {
+        target if is_for_everybody => missing_price(asked, call.api().task(), target, state),
+        target if target.is_free() => None,
+        target => missing_unit_price(asked, call.api().task(), target, state),
+    };
+    let missing: Vec<_> = endpoints().filter_map(|endpoint| Some((endpoint, missing_at(endpoint)?))).collect();
     if let Some((_, (field, what))) = missing.first().filter(|_| missing.len() == endpoints().count()) {
-        let message = format!("`{field}`: `{what}` has no price for this model, and this gateway rejects unpriced requests. Leave it out");
+        let reason = if is_for_everybody { "this gateway rejects unpriced requests" } else { "prepaid credits need one" };
+        let message = format!("`{field}`: `{what}` has no price for this model, and {reason}. Leave it out");
         return Err(RequestError::invalid(*field, message).into());
     }
     Ok(missing.into_iter().map(|(endpoint, (field, _))| (endpoint, field)).collect())

@@ -204,6 +204,14 @@ POLICIES = {
             (MESSAGES, OPUS, {"tools": [SEARCH], "speed": "fast"}, 200),
         ],
     ),
+    "prepaid": (
+        {"key": {"organisation": "acme"}, "organisations": {"acme": {"credits": 100}}},
+        [
+            (MESSAGES, OPUS, {"tools": [{"type": "code_execution_20250825", "name": "code_execution"}]}, 400),
+            (MESSAGES, OPUS, {"tools": [SEARCH]}, 200),
+            (CHAT, ASTRA, {"service_tier": "scale"}, 200),
+        ],
+    ),
     # 1,000 output tokens, which are too few to be lowered, cost $0.025 at Opus and $0.005 at Haiku.
     "reservation": (
         {"key": {"organisation": "acme"}, "organisations": {"acme": {"credits": 0.04}}},
@@ -235,3 +243,14 @@ def test_counting_tokens_obeys_rate_limits():
     with scripted(lambda url: shipped(url, {"limits": [{"requests_per_minute": 2, "burst": 2}]})) as gateway:
         statuses = [gateway.edge.post(f"{MESSAGES}/count_tokens", {"model": OPUS, "messages": [user("Hi")]}).status for _ in range(3)]
         assert statuses == [200, 200, 429]
+
+
+@pytest.mark.parametrize("is_streamed", [False, True])
+@pytest.mark.parametrize(("category", "cost"), [("bio", 0.5), ("frontier_llm", 0.5), ("cyber", 0), (None, 0)])
+def test_a_refusal_costs_what_the_vendor_bills(gateway, category, cost, is_streamed):
+    stop = {"stop_reason": "refusal", "stop_details": {"type": "refusal", "category": category}}
+    usage = {"input_tokens": 100_000, "output_tokens": 0}
+    empty = {"id": "m", "type": "message", "role": "assistant", "content": [], "usage": usage}
+    stream = [{"type": "message_start", "message": empty}, {"type": "message_delta", "delta": stop, "usage": usage}, {"type": "message_stop"}]
+    answer = ask(gateway, MESSAGES, OPUS, {"stream": is_streamed}, stream if is_streamed else empty | stop)
+    assert (answer.status, gateway.record(answer)["total_cost"]) == (200, cost)

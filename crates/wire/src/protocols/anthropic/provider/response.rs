@@ -42,6 +42,7 @@ pub(crate) fn read_completion(body: Bytes, stamp: &Stamp, wanted: &ResponseOptio
     if let Some(usage) = &message.usage {
         Counts::default().absorb(usage, &mut facts);
     }
+    message.stop_details.iter().for_each(|details| details.meter(&mut facts));
     facts.stop_sequence = message.stop_sequence.as_deref().map(Into::into);
     let choice = message.into_choice();
     if wanted.api == Api::Messages && wanted.forwards {
@@ -134,6 +135,17 @@ impl<'a> Block<'a> {
 pub(super) struct StopDetails<'a> {
     #[serde(borrow, default)]
     pub(super) explanation: Option<JsonStr<'a>>,
+    #[serde(borrow, default)]
+    category: Option<Text<'a>>,
+}
+
+impl StopDetails<'_> {
+    /// Anthropic and the clouds bill refusals of these categories like any response. The others are free.
+    pub(super) fn meter(&self, facts: &mut Facts) {
+        if matches!(self.category.as_deref(), Some("bio" | "frontier_llm" | "reasoning_extraction")) {
+            facts.extras().is_billed_refusal = true;
+        }
+    }
 }
 
 /// The source of a statement: a search result, or a position in a document of the request.

@@ -252,6 +252,7 @@ impl EventDecoder {
             return;
         };
         let refusal = delta.stop_details.as_ref().and_then(|details| details.explanation);
+        delta.stop_details.iter().for_each(|details| details.meter(at.facts));
         at.facts.stop_sequence = delta.stop_sequence.as_deref().map(Into::into);
         at.finish(normal_finish(native, self.has_output, self.calls > 0), native, refusal);
     }
