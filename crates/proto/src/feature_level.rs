@@ -60,6 +60,7 @@ impl Command {
                 !token.sub.is_empty() || token.issued_at != 0 || !token.claims.is_empty() || token.mapping != 0
             }
             Some(Body::Expire(expire)) => !expire.records.is_empty(),
+            Some(Body::TopUp(top_up)) => top_up.charged_micro_dollars != 0 || top_up.ends_prepayment,
             Some(Body::PutMember(put)) => put.member.as_ref().is_some_and(|member| !member.data_directory.is_empty()),
             Some(Body::ReturnRecords(_) | Body::RecordErasures(_) | Body::TakeRefreshTokens(_) | Body::RecordRefreshes(_)) => true,
             Some(Body::EditDirectory(_)) => true,

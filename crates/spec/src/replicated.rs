@@ -43,11 +43,21 @@ pub struct SharedLimits {
     pub regions: Vec<String>,
 }
 
-/// The body of a resource of [`Kind::TopUps`], as JSON. An organization that has one is prepaid.
+/// The body of a resource of [`Kind::TopUps`], as JSON.
 #[derive(Debug, Clone, Copy, Default, serde::Serialize, serde::Deserialize)]
 pub struct TopUps {
     /// The sum of its top-ups and refunds.
     pub micro_dollars: i64,
+    /// What it was charged while it was not prepaid, which its credits do not pay for. While `has_ended`, less all that it had been charged by then.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub invoiced_micro_dollars: i64,
+    /// It has gone back to invoices.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub has_ended: bool,
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }
 
 impl TopUps {
@@ -57,10 +67,13 @@ impl TopUps {
         serde_json::from_slice(body).unwrap_or_default()
     }
 
-    /// All that is purchased, with the `credits` of the configuration.
+    /// The most that the organization may ever be charged, with the `credits` of the configuration. `None` if it is not prepaid.
     #[must_use]
-    pub fn beside(self, configured: Option<u64>) -> u64 {
-        configured.unwrap_or(0).saturating_add_signed(self.micro_dollars)
+    pub fn beside(self, configured: Option<u64>) -> Option<u64> {
+        if self.has_ended {
+            return configured;
+        }
+        Some(configured.unwrap_or(0).saturating_add_signed(self.micro_dollars.saturating_add(self.invoiced_micro_dollars)))
     }
 }
 
@@ -125,7 +138,7 @@ pub fn compile_resources<'r>(
     let Some(mut file) = file else { return Err(located(errors(&report), &sources, &bases)) };
     for (name, organisation) in &mut file.organisations.0 {
         if let Some(top_ups) = top_ups.get(name.as_str()) {
-            organisation.credits = Some(top_ups.beside(organisation.credits));
+            organisation.credits = top_ups.beside(organisation.credits);
         }
     }
     let endpoints = tree.take_items("endpoints");

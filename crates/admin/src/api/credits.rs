@@ -24,6 +24,9 @@ pub struct CreditBalance {
     pub purchases_usd: String,
     pub usage_usd: String,
     pub fee_usd: String,
+    /// The part of the usage and the fee that credits did not pay for, because the organization was not prepaid then. Absent if there is none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub invoiced_usd: Option<String>,
     /// In the present month, the balance now.
     pub closing_usd: String,
 }
@@ -36,6 +39,9 @@ pub struct CreditEntryView {
     /// The caller's ID. Null for a change of the configuration.
     pub id: Option<String>,
     pub amount_usd: String,
+    /// With it, the organization went back to invoices.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub ends_prepayment: bool,
     pub note: String,
     pub actor: String,
     /// Unix milliseconds.

@@ -1,12 +1,12 @@
 //! Prepaid credits: the balances of a month, an organization's entries, and top-ups.
 
 use axum::response::Response;
-use http::Method;
+use http::{Method, StatusCode};
 use maud::{Markup, html};
 use serde::Serialize;
 use tidegate_admin::api::requests::NewCreditEntry;
 use tidegate_admin::api::{CreditBalance, CreditEntryList, CreditStatement};
-use tidegate_admin::{Result, Role};
+use tidegate_admin::{AdminError, Result, Role};
 use tidegate_ledger::Money;
 
 use super::statement::Month;
@@ -71,8 +71,23 @@ pub(crate) async fn add(cx: &Context<'_>) -> Result<Response> {
         note: cx.form.required("reason")?.to_owned(),
         ..NewCreditEntry::default()
     };
-    cx.change(Role::Operator, Method::POST, "/credits/entries", body).await?;
+    if let Some(refund) = amount.strip_prefix('-').filter(|_| cx.form.get("overdraw").is_none()) {
+        check_refund(cx, organisation, Money::parse_usd(refund).unwrap_or_default()).await?;
+    }
+    if cx.change(Role::Operator, Method::POST, "/credits/entries", body).await?["replayed"] == true {
+        let message = "This payment ID has its entry already, so nothing more was added. Give another payment another ID.";
+        return Err(AdminError::new(StatusCode::CONFLICT, "exists", message));
+    }
     Ok(cx.redirect(&cx.plain_link("/credits").with("organisation", organisation)))
+}
+
+async fn check_refund(cx: &Context<'_>, organisation: &str, refund: Money) -> Result<()> {
+    let Some(CreditBalance { closing_usd, .. }) = balances(cx, Month::of(cx)?, Some(organisation)).await?.pop() else { return Ok(()) };
+    if Money::parse_usd(&closing_usd).is_ok_and(|balance| balance >= refund) {
+        return Ok(());
+    }
+    let message = format!("The balance is {closing_usd} USD. Refund that at most, or choose “Refund more than the balance”.");
+    Err(AdminError::new(StatusCode::CONFLICT, "overdrawn", message))
 }
 
 pub(super) async fn balances(cx: &Context<'_>, month: Month, organisation: Option<&str>) -> Result<Vec<CreditBalance>> {
@@ -90,7 +105,12 @@ pub(super) fn table(cx: &Context<'_>, month: Month, balances: &[CreditBalance]) 
             td.num { strong { (money(&one.closing_usd)) } }
         } } }
     };
-    ui::table("Credits", rows)
+    html! {
+        (ui::table("Credits", rows))
+        @for one in balances { @if let Some(invoiced) = &one.invoiced_usd {
+            p.note { (money(invoiced)) " of " (one.organisation) "’s usage and fee are from when it was not prepaid, and belong on an invoice." }
+        } }
+    }
 }
 
 fn entries_card(cx: &Context<'_>, list: &CreditEntryList) -> Markup {
@@ -98,7 +118,7 @@ fn entries_card(cx: &Context<'_>, list: &CreditEntryList) -> Markup {
         (ui::head(&["Time", "ID", "Note", "By", "#Amount"]))
         tbody { @for entry in &list.entries { tr {
             td { (format::time(entry.time_ms)) }
-            td.clip.muted[entry.id.is_none()] { (entry.id.as_deref().unwrap_or("(configuration)")) }
+            td.clip.muted[entry.id.is_none()] { (entry.id.as_deref().unwrap_or("(configuration)")) @if entry.ends_prepayment { " (back to invoices)" } }
             td.clip title=(entry.note) { (entry.note) }
             td.clip { (entry.actor) }
             td.num { (money(&entry.amount_usd)) }
@@ -117,8 +137,9 @@ fn form(cx: &Context<'_>, organisation: Option<&str>) -> Markup {
         (ui::field("Organization", html! { input name="organisation" value=[organisation] required; }))
         (ui::field("US dollars; negative for a refund", html! { input name="amount" type="number" step="any" required; }))
         (ui::field("ID of the payment", html! { input name="id" required maxlength="200"; }))
+        label.check { input type="checkbox" name="overdraw"; "Refund more than the balance" }
     };
-    let note = "The first top-up makes an organization prepaid. The reason becomes the entry's note.";
+    let note = "The first top-up makes an organization prepaid from then on. The reason becomes the entry's note.";
     ui::card("Top up", note, ui::change_form(&cx.link("/credits"), fields, html! { button.primary { "Add entry" } }))
 }
 
@@ -128,9 +149,9 @@ fn money(usd: &str) -> Markup {
 }
 
 fn as_csv(data: &Credits) -> String {
-    let rows =
-        data.organisations.iter().cloned().map(|one| {
-            [data.month.clone(), one.organisation, one.opening_usd, one.purchases_usd, one.usage_usd, one.fee_usd, one.closing_usd]
-        });
-    csv::table(["month", "organisation", "opening_usd", "purchases_usd", "usage_usd", "fee_usd", "closing_usd"], rows)
+    let rows = data.organisations.iter().cloned().map(|one| {
+        let invoiced = one.invoiced_usd.unwrap_or_else(|| "0".to_owned());
+        [data.month.clone(), one.organisation, one.opening_usd, one.purchases_usd, one.usage_usd, one.fee_usd, one.closing_usd, invoiced]
+    });
+    csv::table(["month", "organisation", "opening_usd", "purchases_usd", "usage_usd", "fee_usd", "closing_usd", "invoiced_usd"], rows)
 }

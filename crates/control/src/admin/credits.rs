@@ -12,24 +12,32 @@ use tidegate_admin::api::{CreditBalance, CreditEntryAdded, CreditEntryList, Cred
 use tidegate_admin::{AdminError, Json, Query, Result};
 use tidegate_history::totals::{Question, Series};
 use tidegate_ledger::{Facet, Filter, Money, Period, Row, UnixMillis, UsageTotals};
-use tidegate_proto::Kind;
 use tidegate_proto::v1::{CreditEntry, TopUp, command};
+use tidegate_proto::{FeatureLevel, Kind};
 
 use super::Admin;
 use super::request::{Consistency, Write};
 use super::validation::Secrets;
-use crate::log::state::{Id, State, usd};
+use crate::log::state::{Id, State, invoiced_by, usd};
 
 pub(super) async fn add(admin: Admin, Write(context, body): Write<NewCreditEntry>) -> Result<Json<CreditEntryAdded>> {
-    let NewCreditEntry { organisation, id, amount_usd, note, .. } = body;
-    let micro_dollars = micro_dollars(&amount_usd)?;
+    let NewCreditEntry { organisation, id, amount_usd, note, ends_prepayment, .. } = body;
+    let micro_dollars = if ends_prepayment && amount_usd.is_null() { 0 } else { micro_dollars(&amount_usd)? };
     let state = admin.read(context.consistency).await?;
-    if state.get(Kind::Organisation, &organisation).is_some() && state.purchased(&organisation).is_none() {
+    let is_new = state.get(Kind::Organisation, &organisation).is_some() && state.credit_entries().get(&organisation, &id).is_none();
+    let begins = is_new && micro_dollars > 0 && !state.is_prepaid(&organisation);
+    if begins {
         // It becomes prepaid, which its limits may rule out.
         let changes = [(Id::new(Kind::TopUps, &organisation), Some("{}".into()))].into();
         admin.check(admin.connected().await.proposal(state.newest(), &changes, &Secrets::new())).await?;
     }
-    let top_up = TopUp { organisation: organisation.clone(), id: id.clone(), micro_dollars, note };
+    let charged = if begins || ends_prepayment { charged_ever(&admin, &organisation).await? } else { Money::ZERO };
+    let charged_micro_dollars = charged.micro_dollars_rounded_up().max(0).cast_unsigned();
+    if (charged_micro_dollars > 0 || ends_prepayment) && state.feature_level() < FeatureLevel::V8 {
+        let message = format!("`{organisation}` can change between invoices and credits once the upgrade is finalized");
+        return Err(AdminError::new(StatusCode::CONFLICT, "feature_level", message));
+    }
+    let top_up = TopUp { organisation: organisation.clone(), id: id.clone(), micro_dollars, note, charged_micro_dollars, ends_prepayment };
     let applied = admin.write(&context, command::Body::TopUp(top_up)).await?;
     let state = admin.read(context.consistency).await?;
     Ok(Json(CreditEntryAdded {
@@ -38,6 +46,16 @@ pub(super) async fn add(admin: Admin, Write(context, body): Write<NewCreditEntry
         purchased_usd: usd(state.purchased(&organisation).unwrap_or(0)).to_string(),
         organisation,
     }))
+}
+
+/// All that an organization has been charged. Nothing on a node without a disk, which has no totals.
+async fn charged_ever(admin: &Admin, organisation: &str) -> Result<Money> {
+    let Some(usage) = &admin.parts.usage else { return Ok(Money::ZERO) };
+    let now_ms = admin.parts.clock.unix_millis();
+    let filter = Filter { organisation: Some(organisation.to_owned()), ..Filter::default() };
+    let question = Question { series: Series::Lifetime, filter, by: Vec::new(), by_period: false };
+    let results = usage.report(move |store| Ok(store.query(&[question], &[], now_ms)?.0)).await?;
+    Ok(Row::sum(results.iter().flatten()).charged)
 }
 
 fn micro_dollars(amount: &Value) -> Result<i64> {
@@ -53,6 +71,7 @@ fn view(entry: &CreditEntry) -> CreditEntryView {
     CreditEntryView {
         id: Some(entry.id.clone()).filter(|id| !id.is_empty()),
         amount_usd: usd(entry.micro_dollars).to_string(),
+        ends_prepayment: entry.ends_prepayment,
         note: entry.note.clone(),
         actor: entry.actor.clone(),
         time_ms: entry.time_ms,
@@ -91,7 +110,7 @@ fn expect_known(state: &State, organisation: &str) -> Result<()> {
 pub(super) struct StatementQuery {
     /// Such as `2027-01`. Default: the present one.
     month: Option<String>,
-    /// Default: all that are prepaid.
+    /// Default: all that are or have been prepaid.
     #[serde(alias = "organization")]
     organisation: Option<String>,
 }
@@ -119,24 +138,34 @@ pub(super) async fn statement(
     }
     let [ever, within, after] = usage(&admin, query.organisation.clone(), &span, now_ms).await?;
     let balance = |(name, purchased): (&str, i64)| {
-        let since = |ms: u64| {
-            // An entry that has returned after a restore may follow later ones.
-            let entries = state.credit_entries().of(name).filter(|entry| entry.time_ms >= ms);
-            entries.map(|entry| usd(entry.micro_dollars)).sum::<Money>()
-        };
         let [ever, within, after] = [&ever, &within, &after].map(|totals| totals.get(name).copied().unwrap_or_default());
-        let purchases = since(span.start) - since(span.end);
-        let closing = usd(purchased) - since(span.end) - (ever.charged - after.charged);
+        let (purchased_before, opening) = standing_at(&state, name, purchased, span.start, ever.charged - after.charged - within.charged);
+        let (purchased_after, closing) = standing_at(&state, name, purchased, span.end, ever.charged - after.charged);
+        let purchases = purchased_after - purchased_before;
+        let invoiced = closing + within.charged - opening - purchases;
         CreditBalance {
             organisation: name.to_owned(),
-            opening_usd: (closing - purchases + within.charged).to_string(),
+            opening_usd: opening.to_string(),
             purchases_usd: purchases.to_string(),
             usage_usd: (within.charged - within.fee).to_string(),
             fee_usd: within.fee.to_string(),
+            invoiced_usd: (invoiced != Money::ZERO).then(|| invoiced.to_string()),
             closing_usd: closing.to_string(),
         }
     };
     Ok(Json(CreditStatement { month, organisations: prepaid.into_iter().map(balance).collect() }))
+}
+
+/// What an organization had purchased before a time, and its balance then. It has `purchased` so much now, and had been `charged` so much by then.
+fn standing_at(state: &State, name: &str, purchased: i64, at_ms: u64, charged: Money) -> (Money, Money) {
+    let top_ups = state.top_ups(name).unwrap_or_default();
+    // An entry that has returned after a restore may follow later ones.
+    let later = || state.credit_entries().of(name).filter(|entry| entry.time_ms >= at_ms);
+    let purchased = usd(purchased - later().map(|entry| entry.micro_dollars).sum::<i64>());
+    let invoiced = usd(top_ups.invoiced_micro_dollars - later().map(invoiced_by).sum::<i64>());
+    let next_change = later().find(|entry| entry.ends_prepayment || entry.charged_micro_dollars > 0);
+    let was_prepaid = next_change.map_or(!top_ups.has_ended, |entry| entry.ends_prepayment);
+    (purchased, purchased + invoiced - if was_prepaid { charged } else { Money::ZERO })
 }
 
 /// By organization: the usage of all time, within the span, and after it.

@@ -44,7 +44,7 @@ use tidegate_proto::{Digest, FeatureLevel, Kind};
 pub use audit::{AUDIT_KEPT, Audit, BrokenChain, verify as verify_audit};
 pub use changes::{Changed, Digests, REMEMBERED_CHANGES};
 pub use credits::CreditEntries;
-pub(crate) use credits::usd;
+pub(crate) use credits::{invoiced_by, usd};
 pub(crate) use directory::{Directory, attributes_of};
 pub use feature_level::raise_feature_level;
 pub use final_records::{FINAL_RECORDS_KEPT, record_name};

@@ -2504,6 +2504,11 @@ pub struct CreditEntry {
     /// Of the log entry that made it.
     #[prost(uint64, tag = "7")]
     pub index: u64,
+    /// As in `TopUp`, if it has begun or ended the prepayment.
+    #[prost(uint64, tag = "8")]
+    pub charged_micro_dollars: u64,
+    #[prost(bool, tag = "9")]
+    pub ends_prepayment: bool,
 }
 /// Section of a snapshot of the state. Left out while it is empty.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -4571,6 +4576,12 @@ pub struct TopUp {
     pub micro_dollars: i64,
     #[prost(string, tag = "4")]
     pub note: ::prost::alloc::string::String,
+    /// All that the organization has been charged so far, if this may begin or end its prepayment.
+    #[prost(uint64, tag = "5")]
+    pub charged_micro_dollars: u64,
+    /// The organization goes back to invoices.
+    #[prost(bool, tag = "6")]
+    pub ends_prepayment: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PutOverride {

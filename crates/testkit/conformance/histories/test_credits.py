@@ -28,7 +28,7 @@ class Reseller:
                 "openai": {"base_url": f"{self.vendor.url}/v1", "credentials": ["none"]},
                 "anthropic": {"base_url": self.vendor.url, "credentials": ["none"]},
             },
-            "organisations": {f"customer-{number}": {"fee": {"markup_percent": 5}} for number in range(8)},
+            "organisations": {f"customer-{number}": {"fee": {"markup_percent": 5}} for number in range(9)},
         }
 
     def customer(self, dollars):
@@ -121,3 +121,42 @@ def test_each_region_serves_an_idle_customer_without_the_leader(reseller):
     wait_until("parts", lambda: [edge for edge in ("eu-1", "us-1") if not has_part(edge)])
     with reseller.regions.without("control"):
         assert {Agent(person).ask(edge) for edge in EDGES} == {200}
+
+
+def test_credits_pay_only_for_the_time_in_which_a_customer_is_prepaid(reseller):
+    regions = reseller.regions
+    name = next(names)
+    output = regions.change("keys", "create", "--name", name, "--organisation", name)
+    person = Person(reseller.vendor, regions, name, re.search(r"tg_live_\w{40,}", output)[0], 0)
+
+    def work(requests):
+        """What so many requests in all regions are charged, once the totals have them."""
+        before = person.billed()
+        assert {Agent(person, GPT, 20_000).ask(edge) for edge in itertools.islice(itertools.cycle(EDGES), requests)} == {200}
+        total = pytest.approx(FEE * person.billed(), abs=1e-5)
+        report = f"/admin/v1/usage?period=all&from=0&by=key&organisation={name}"
+        wait_until("totals", lambda: sum(float(row["charged_usd"]) for row in regions.json("admin", report)["rows"]) != total)
+        return FEE * (person.billed() - before)
+
+    def assert_statement(balance, invoiced):
+        [row] = regions.json("admin", f"/admin/v1/credits?organisation={name}")["organisations"]
+        assert [float(row[f"{column}_usd"]) for column in ("opening", "closing", "invoiced")] == pytest.approx([0, balance, invoiced], abs=1e-5)
+
+    invoiced = work(30)
+    assert invoiced > 1
+    reseller.pay(name, 1, "first")
+    balance = 1 - work(3)
+    assert_statement(balance, invoiced)
+
+    regions.change("credits", "end", name, "--id", "contract")
+    reseller.pay(name, -0.1, "refund")
+    balance -= 0.1
+    invoiced += work(30)
+    assert_statement(balance, invoiced)
+
+    reseller.pay(name, 0.5, "second")
+    balance += 0.5 - work(3)
+    assert_statement(balance, invoiced)
+    before = person.billed()
+    Agent(person, GPT, 2_000).work_until_402(EDGES, 4_000)
+    assert balance - 0.4 < FEE * (person.billed() - before) <= balance

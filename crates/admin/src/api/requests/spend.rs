@@ -41,9 +41,13 @@ pub struct NewCreditEntry {
     pub organisation: String,
     /// Your ID of the payment, unique within the organization. At most 200 bytes.
     pub id: String,
-    /// US dollars with at most six decimals, such as `"25.50"`. A negative amount refunds.
+    /// US dollars with at most six decimals, such as `"25.50"`. A negative amount refunds. Required, except with `ends_prepayment`.
+    #[serde(default, skip_serializing_if = "Value::is_null")]
     #[schemars(with = "String")]
     pub amount_usd: Value,
+    /// The organization goes back to invoices. Its balance waits for its next top-up.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ends_prepayment: bool,
     /// At most 200 bytes.
     #[serde(default)]
     pub note: String,

@@ -75,11 +75,20 @@ impl State {
         &self.credit_entries
     }
 
-    /// The micro-dollars that an organization has purchased in all; `None` if it is not prepaid.
+    /// The micro-dollars that an organization has purchased in all; `None` if it has never been prepaid.
     pub fn purchased(&self, organisation: &str) -> Option<i64> {
         let configured = self.get(Kind::Organisation, organisation).and_then(|resource| configured(&resource.body));
-        let top_ups = self.get(Kind::TopUps, organisation).map(|resource| TopUps::read(&resource.body).micro_dollars);
+        let top_ups = self.top_ups(organisation).map(|top_ups| top_ups.micro_dollars);
         configured.into_iter().chain(top_ups).reduce(i64::saturating_add)
+    }
+
+    /// Whether an organization's next top-up adds to credits that it has. Otherwise they begin with it.
+    pub fn is_prepaid(&self, organisation: &str) -> bool {
+        self.top_ups(organisation).map_or_else(|| self.purchased(organisation).is_some(), |top_ups| !top_ups.has_ended)
+    }
+
+    pub(crate) fn top_ups(&self, organisation: &str) -> Option<TopUps> {
+        self.get(Kind::TopUps, organisation).map(|resource| TopUps::read(&resource.body))
     }
 
     /// Makes changes that go back to an earlier configuration leave credits as they are, with the managers of their organizations.
@@ -103,7 +112,8 @@ impl State {
     }
 }
 
-pub(super) fn top_up(draft: &mut Draft<'_>, TopUp { organisation, id, micro_dollars, note }: &TopUp) -> Result<(), Rejected> {
+pub(super) fn top_up(draft: &mut Draft<'_>, asked: &TopUp) -> Result<(), Rejected> {
+    let TopUp { organisation, id, micro_dollars, note, charged_micro_dollars, ends_prepayment } = asked;
     if id.is_empty() || id.len() > TEXT_BYTES || note.len() > TEXT_BYTES {
         return Err(reject(RejectionCode::Malformed, format!("`id` must have 1 to {TEXT_BYTES} bytes, and `note` at most {TEXT_BYTES}")));
     }
@@ -131,8 +141,25 @@ pub(super) fn top_up(draft: &mut Draft<'_>, TopUp { organisation, id, micro_doll
             format!("more than {MOST_TOP_UPS} top-ups: raise `credits` in the configuration instead"),
         ));
     }
-    add_to_sum(draft, organisation, *micro_dollars);
-    add_entry(draft, organisation, id, *micro_dollars, note);
+    if *ends_prepayment {
+        check_may_end(&draft.state, organisation)?;
+    }
+    let entry = CreditEntry {
+        charged_micro_dollars: *charged_micro_dollars,
+        ends_prepayment: *ends_prepayment,
+        ..new_entry(draft, organisation, id, *micro_dollars, note)
+    };
+    add_top_up(draft, entry);
+    Ok(())
+}
+
+fn check_may_end(state: &State, organisation: &str) -> Result<(), Rejected> {
+    if state.get(Kind::Organisation, organisation).is_some_and(|resource| configured(&resource.body).is_some()) {
+        return Err(reject(RejectionCode::Limit, format!("`{organisation}` has `credits` in its configuration: remove them first")));
+    }
+    if !state.is_prepaid(organisation) {
+        return Err(reject(RejectionCode::Limit, format!("`{organisation}` is not prepaid")));
+    }
     Ok(())
 }
 
@@ -147,16 +174,33 @@ pub(super) fn take_back(draft: &mut Draft<'_>, entry: CreditEntry) -> bool {
     if entries.of(&entry.organisation).next_back().is_some_and(|newest| newest.index == draft.index) {
         return false;
     }
-    add_to_sum(draft, &entry.organisation, entry.micro_dollars);
-    draft.state.credit_entries.push(CreditEntry { index: draft.index, ..entry });
+    add_top_up(draft, CreditEntry { index: draft.index, ..entry });
     true
 }
 
-fn add_to_sum(draft: &mut Draft<'_>, organisation: &str, micro_dollars: i64) {
-    let sum = Id::new(Kind::TopUps, organisation);
-    let before = draft.body(&sum).map_or(0, |body| TopUps::read(body).micro_dollars);
-    let body = serde_json::to_vec(&TopUps { micro_dollars: before.saturating_add(micro_dollars) }).unwrap_or_default();
-    draft.put(&sum, Some(body.into()), Reach::All);
+fn add_top_up(draft: &mut Draft<'_>, mut entry: CreditEntry) {
+    let id = Id::new(Kind::TopUps, &entry.organisation);
+    let before = draft.body(&id).map(|body| TopUps::read(body));
+    let was_prepaid = before.map_or_else(|| draft.state.is_prepaid(&entry.organisation), |before| !before.has_ended);
+    let has_ended = entry.ends_prepayment || (before.is_some() && !was_prepaid && entry.micro_dollars < 0);
+    // Another entry may have begun or ended it meanwhile.
+    if was_prepaid != has_ended {
+        entry.charged_micro_dollars = 0;
+    }
+    let before = before.unwrap_or_default();
+    let sum = TopUps {
+        micro_dollars: before.micro_dollars.saturating_add(entry.micro_dollars),
+        invoiced_micro_dollars: before.invoiced_micro_dollars.saturating_add(invoiced_by(&entry)),
+        has_ended,
+    };
+    draft.put(&id, Some(serde_json::to_vec(&sum).unwrap_or_default().into()), Reach::All);
+    draft.state.credit_entries.push(entry);
+}
+
+/// What an entry adds to [`TopUps::invoiced_micro_dollars`].
+pub(crate) fn invoiced_by(entry: &CreditEntry) -> i64 {
+    let charged = entry.charged_micro_dollars.cast_signed();
+    if entry.ends_prepayment { -charged } else { charged }
 }
 
 /// Call it before an organization gets the new `body`. A statement needs the time of each change of its `credits`.
@@ -166,13 +210,14 @@ pub(super) fn note_configured(draft: &mut Draft<'_>, id: &Id, body: Option<&Byte
         let [before, after] = [draft.body(id), body].map(|body| body.and_then(|body| configured(body)).unwrap_or(0));
         if before != after {
             let reason = draft.reason();
-            add_entry(draft, id.name(), "", after - before, &reason[..reason.floor_char_boundary(TEXT_BYTES)]);
+            let entry = new_entry(draft, id.name(), "", after - before, &reason[..reason.floor_char_boundary(TEXT_BYTES)]);
+            draft.state.credit_entries.push(entry);
         }
     }
 }
 
-fn add_entry(draft: &mut Draft<'_>, organisation: &str, id: &str, micro_dollars: i64, note: &str) {
-    let entry = CreditEntry {
+fn new_entry(draft: &Draft<'_>, organisation: &str, id: &str, micro_dollars: i64, note: &str) -> CreditEntry {
+    CreditEntry {
         organisation: organisation.to_owned(),
         id: id.to_owned(),
         micro_dollars,
@@ -180,8 +225,8 @@ fn add_entry(draft: &mut Draft<'_>, organisation: &str, id: &str, micro_dollars:
         actor: draft.actor().to_owned(),
         time_ms: draft.now_ms,
         index: draft.index,
-    };
-    draft.state.credit_entries.push(entry);
+        ..CreditEntry::default()
+    }
 }
 
 /// The `credits` in the body of an organization, in micro-dollars.

@@ -273,7 +273,7 @@ impl ShareTable {
         let configured = self.configured(state, kind, &name.owner)?;
         let limit = configured.limits.iter().find(|limit| limit.global && name.is_of(limit)).cloned();
         match state.get(Kind::TopUps, &name.owner).filter(|_| kind == Kind::Organisation && name.is_of(&Limit::credits(0))) {
-            Some(top_ups) => Some(Limit::credits(TopUps::read(&top_ups.body).beside(limit.map(|limit| limit.amount)))),
+            Some(top_ups) => TopUps::read(&top_ups.body).beside(limit.map(|limit| limit.amount)).map(Limit::credits),
             None => limit,
         }
     }

@@ -87,7 +87,7 @@ fn rotate(id: &str) -> command::Body {
 }
 
 fn pay(id: &str, micro_dollars: i64) -> command::Body {
-    command::Body::TopUp(TopUp { organisation: "acme".into(), id: id.into(), micro_dollars, note: String::new() })
+    command::Body::TopUp(TopUp { organisation: "acme".into(), id: id.into(), micro_dollars, ..TopUp::default() })
 }
 
 fn issuer(body: &str) -> command::Body {
