@@ -70,7 +70,7 @@ fn config(directory: &Path, name: &str, peers: &[String]) -> ControlConfig {
 }
 
 async fn start(config: ControlConfig) -> Node {
-    let services = NodeServices {
+    let services = || NodeServices {
         registry: prometheus::Registry::new(),
         validate: Arc::new(|_| Ok(())),
         inspect: Arc::new(|_, _| Default::default()),
@@ -79,7 +79,16 @@ async fn start(config: ControlConfig) -> Node {
         read_limits: Arc::new(read_limits),
         build: "test".into(),
     };
-    Node::start(config, services).await.unwrap()
+    let asked = tokio::time::Instant::now();
+    loop {
+        match Node::start(config.clone(), services()).await {
+            // A process releases its log when it exits. Here, a thread of the stopped node may still have it.
+            Err(error) if format!("{error:?}").contains("Database already open") && asked.elapsed() < TIMEOUT => {
+                tokio::time::sleep(Duration::from_millis(50)).await;
+            }
+            started => return started.unwrap(),
+        }
+    }
 }
 
 async fn send(address: SocketAddr, method: Method, path: &str, body: Bytes) -> (StatusCode, Bytes) {
