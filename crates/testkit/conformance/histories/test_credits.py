@@ -140,7 +140,9 @@ def test_credits_pay_only_for_the_time_in_which_a_customer_is_prepaid(reseller):
 
     def assert_statement(balance, invoiced):
         [row] = regions.json("admin", f"/admin/v1/credits?organisation={name}")["organisations"]
-        assert [float(row[f"{column}_usd"]) for column in ("opening", "closing", "invoiced")] == pytest.approx([0, balance, invoiced], abs=1e-5)
+        assert [float(row[f"{column}_usd"]) for column in ("opening", "closing", "invoiced")] == pytest.approx(
+            [0, balance, invoiced], abs=1e-5
+        )
 
     invoiced = work(30)
     assert invoiced > 1

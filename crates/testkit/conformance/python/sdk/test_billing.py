@@ -251,6 +251,10 @@ def test_a_refusal_costs_what_the_vendor_bills(gateway, category, cost, is_strea
     stop = {"stop_reason": "refusal", "stop_details": {"type": "refusal", "category": category}}
     usage = {"input_tokens": 100_000, "output_tokens": 0}
     empty = {"id": "m", "type": "message", "role": "assistant", "content": [], "usage": usage}
-    stream = [{"type": "message_start", "message": empty}, {"type": "message_delta", "delta": stop, "usage": usage}, {"type": "message_stop"}]
+    stream = [
+        {"type": "message_start", "message": empty},
+        {"type": "message_delta", "delta": stop, "usage": usage},
+        {"type": "message_stop"},
+    ]
     answer = ask(gateway, MESSAGES, OPUS, {"stream": is_streamed}, stream if is_streamed else empty | stop)
     assert (answer.status, gateway.record(answer)["total_cost"]) == (200, cost)
