@@ -144,19 +144,30 @@ def test_credits_pay_only_for_the_time_in_which_a_customer_is_prepaid(reseller):
             [0, balance, invoiced], abs=1e-5
         )
 
+    def await_edges(is_prepaid):
+        """An entry makes no revision, which is all that `change` waits for."""
+
+        def has_credits(edge):
+            return regions.json(edge, "/v1/credits", person.key)["data"]["total_credits"] > 0
+
+        wait_until("terms", lambda: [edge for edge in EDGES if has_credits(edge) != is_prepaid], 90)
+
     invoiced = work(30)
     assert invoiced > 1
     reseller.pay(name, 1, "first")
+    await_edges(is_prepaid=True)
     balance = 1 - work(3)
     assert_statement(balance, invoiced)
 
     regions.change("credits", "end", name, "--id", "contract")
     reseller.pay(name, -0.1, "refund")
+    await_edges(is_prepaid=False)
     balance -= 0.1
     invoiced += work(30)
     assert_statement(balance, invoiced)
 
     reseller.pay(name, 0.5, "second")
+    await_edges(is_prepaid=True)
     balance += 0.5 - work(3)
     assert_statement(balance, invoiced)
     before = person.billed()
