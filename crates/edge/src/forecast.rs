@@ -174,6 +174,12 @@ impl Forecasts {
         self.keys.update(prompt.key, |history| history.forecast(prompt, last, now))
     }
 
+    /// The same forecast with what the key's responses have shown since it was made.
+    pub(crate) fn with_latest_output(&self, forecast: Forecast) -> Forecast {
+        let latest = self.keys.get(forecast.prompt.key).and_then(|history| history.output);
+        Forecast { output: latest.or(forecast.output), ..forecast }
+    }
+
     pub(crate) fn reported(&self, forecast: &Forecast, report: &Report<'_>, now: Timestamp) {
         if forecast.prompt.key == 0 {
             return;

@@ -27,8 +27,6 @@ pub(crate) struct Hints {
     /// Seconds that an official SDK waits for the response head. Those for Python also send how long they wait for each read.
     pub(crate) sdk_timeout: Option<f32>,
     pub(crate) sdk_read_timeout: Option<f32>,
-    /// How often such an SDK has sent this request before.
-    pub(crate) sdk_retries: u8,
     /// How the body is compressed.
     pub(crate) coding: Option<Coding>,
     /// What it asks of the response cache.
@@ -117,7 +115,6 @@ impl Hints {
             b"x-openrouter-cache-clear" => self.cache.get_or_insert_default().clear = bounded(value),
             b"content-encoding" => self.coding = Coding::of(value),
             b"x-request-timeout" => self.timeout = text(value).and_then(|text| text.trim().parse().ok()),
-            b"x-stainless-retry-count" => self.sdk_retries = text(value).and_then(|text| text.parse().ok()).unwrap_or(0),
             b"x-stainless-timeout" => self.sdk_timeout = text(value).and_then(|text| text.parse().ok()),
             b"x-stainless-read-timeout" => self.sdk_read_timeout = text(value).and_then(|text| text.parse().ok()),
             b"anthropic-beta" | b"x-anthropic-beta" => self.add_beta(value),

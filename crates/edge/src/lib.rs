@@ -30,6 +30,7 @@
 //! | `health` | what is known of providers |
 //! | `provider_client` | the HTTP client for all that is not inference |
 //! | `active_config` | the configuration in use: keys and their owners, models and endpoints |
+//! | `earned` | how many requests of a client may run on their likely cost |
 //! | `capacity` | vendor limits, and the requests that wait for them |
 //!
 //! `net` is the crate `tidegate-net`: connections with clients and providers.
@@ -46,6 +47,7 @@ mod batches;
 mod capacity;
 pub mod config;
 mod context;
+mod earned;
 mod edge;
 mod error;
 mod files;

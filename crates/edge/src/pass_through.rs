@@ -291,6 +291,7 @@ impl Admissible for Call<'_> {
             tokens: (0, 0),
             id: self.id,
             timeout: self.timeout,
+            max_wait: crate::spend::quota::max_wait(self.timeout),
         };
         Ok(self.worker.shared.spend.quotas.reserve_fixed(self.principal, &self.account, demand).await?)
     }

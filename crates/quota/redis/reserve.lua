@@ -1,9 +1,9 @@
 -- Checks every limit, and only if all pass takes from every one. Also buys slices: then `want` is more than `least`.
 -- KEYS: reservation, marker of the organisation, those of the limits
 -- ARGV: now (tests only), lifetime, marker needed, divisor, lease time, holder, likely cost, standing,
---       per limit: kind least want most furthest start end shadow worst low floor. With less than `low` left, `worst` takes the place of `least`.
+--       per limit: kind least want most furthest start end shadow needed margin floor. It takes `needed` at least, and only if `margin` is left beside that.
 --       A shared budget may be used up to the region's part, or up to `floor` if that is more. The rest of it is `outside`.
--- Answers: {1|2, now, held, left, full in, ...} allowed | before; {0, now, limit, wait, left, running, outside} refused; {3, now} other period;
+-- Answers: {1|2, now, held, left, full in, ...} allowed | before; {0, now, limit, wait, left, running, standing, outside} refused; {3, now} other period;
 --          {4, now} no marker
 local lifetime, marker, divisor = tonumber(ARGV[2]), ARGV[3], tonumber(ARGV[4])
 local lease_time, holder = tonumber(ARGV[5]), ARGV[6]
@@ -12,6 +12,7 @@ for _, row in ipairs(rows) do
     local at = row.at
     row.least, row.want, row.most, row.furthest = tonumber(ARGV[at + 1]), tonumber(ARGV[at + 2]), tonumber(ARGV[at + 3]), tonumber(ARGV[at + 4])
     row.start, row.period_end, row.shadow = tonumber(ARGV[at + 5]), tonumber(ARGV[at + 6]), ARGV[at + 7] == '1'
+    row.needed, row.margin = tonumber(ARGV[at + 8]), tonumber(ARGV[at + 9])
     if row.kind == 'b' and (now < row.start or now >= row.period_end) then
         return {3, now}
     end
@@ -28,10 +29,8 @@ for _, row in ipairs(rows) do
     elseif row.kind == 'r' and row.speed ~= row.period_end then
         keep_level(row.key, row.full, row.period_end)
     end
-    local low = tonumber(ARGV[row.at + 9])
-    if row.open and row.left < math.max(low, row.least + row.outside) then
+    if row.open and row.left < row.needed + row.margin + row.outside then
         row.left = row.left + end_expired(row, row.period_end)
-        row.least = row.left < low and tonumber(ARGV[row.at + 8]) or row.least
     end
 end
 
@@ -48,7 +47,7 @@ end
 
 local refused, longest
 for index, row in ipairs(rows) do
-    if not row.shadow and row.least > row.left - row.outside then
+    if not row.shadow and row.needed + row.margin > row.left - row.outside then
         local wait = SLOT_WAIT
         if row.kind == 'r' then
             wait = row.least - row.left
@@ -62,19 +61,19 @@ for index, row in ipairs(rows) do
 end
 if refused then
     local row = rows[refused]
-    local reserved = 0
+    local reserved, standing = 0, 0
     if row.open then
         keep_open(row.open, row.period_end, whole(-1 - row.least), '-')
-        local all, _, has_more = running(row.open)
+        local all, of_standing, has_more = running(row.open)
         -- Too many to add up: no request may be told that the money is spent.
-        reserved = has_more and row.most - row.left or all
+        reserved, standing = has_more and row.most - row.left or all, of_standing
     end
-    return {0, now, refused - 1, longest, row.left, reserved, row.outside}
+    return {0, now, refused - 1, longest, row.left, reserved, standing, row.outside}
 end
 
 local reply, costs = {1, now}, {}
 for index, row in ipairs(rows) do
-    local cost = math.max(math.min(row.want, math.floor(math.max(row.left - row.outside, 0) / divisor)), row.least)
+    local cost = math.max(math.min(row.want, math.floor(math.max(row.left - row.outside, 0) / divisor)), row.needed)
     costs[index] = cost
     if cost > 0 then
         if row.kind == 'r' then

@@ -76,7 +76,7 @@ pub(crate) enum Rule {
 
 /// A postpaid budget may be exceeded by a twentieth while it cannot be counted.
 pub(crate) const POSTPAID_PART: u64 = 20;
-/// In the last tenth of a postpaid budget, requests that must not overspend it reserve their worst case.
+/// The leader allocates only the last tenth of a postpaid budget.
 pub(crate) const LAST_PART: u64 = 10;
 
 impl Bucket {

@@ -74,6 +74,9 @@ pub struct Reservation {
     /// See [`crate::Terms::is_standing`].
     #[serde(skip)]
     pub(crate) is_standing: bool,
+    /// The store keeps it only for a lease at a time, so that it ends soon after its edge.
+    #[serde(skip)]
+    pub(crate) is_renewed: bool,
 }
 
 /// What is held of one limit.
@@ -135,9 +138,13 @@ impl Reservation {
         self.selection == selection
     }
 
-    /// Whether it has to be renewed: it is standing, or holds slots of a concurrency limit.
+    /// Whether it has to be renewed while it runs.
     pub fn is_leased(&self) -> bool {
-        self.is_standing || self.entries.iter().any(|entry| matches!(entry.bucket.meter(), Meter::Slots) && entry.held > 0)
+        self.is_standing || self.is_renewed || self.holds_slots()
+    }
+
+    pub(crate) fn holds_slots(&self) -> bool {
+        self.entries.iter().any(|entry| matches!(entry.bucket.meter(), Meter::Slots) && entry.held > 0)
     }
 }
 
@@ -154,9 +161,11 @@ pub struct Rejection {
     pub remaining: i64,
     /// What running requests hold of a budget here.
     pub running: u64,
+    /// The part of that which is standing: it may last for hours.
+    pub(crate) standing: u64,
     /// How much of a global budget is beyond this region's part.
     pub(crate) outside: u64,
-    /// What the request would have reserved, in the store's unit.
+    /// What the request needs at least, in the store's unit.
     pub needed: u64,
     /// A budget would have room for it without the reservations of running requests and the parts of other regions.
     pub is_by_running: bool,
@@ -188,6 +197,7 @@ impl Rejection {
             retry_after: None,
             remaining: 0,
             running: 0,
+            standing: 0,
             outside: 0,
             needed: 0,
             is_by_running: false,
@@ -200,6 +210,11 @@ impl Rejection {
     /// Whether the money is there, but reserved, so that the request is to be tried again soon.
     pub fn is_temporary(&self) -> bool {
         self.kind == RejectionKind::Funds && self.is_by_running
+    }
+
+    /// Whether a postpaid budget has money left, but no room at the moment.
+    pub fn is_postpaid_turn(&self) -> bool {
+        self.is_temporary() && self.bucket.as_ref().is_some_and(|bucket| bucket.limit.is_postpaid_budget())
     }
 
     /// The scope of the limit that rejected.
@@ -225,7 +240,7 @@ pub enum Missing {
     /// The quota store does not respond.
     #[default]
     Store,
-    /// The store responds, but has yet to be told what an organization with credits has spent.
+    /// The store responds, but has yet to be told what the organization has spent.
     Spend,
     /// A global limit may have enough left, but the leader has not allocated it to this region.
     Share,

@@ -24,18 +24,18 @@ use self::outage::Outage;
 use self::pending::PendingSettlements;
 use self::queue::Queue;
 pub use self::worker::GateWorker;
-use self::worker::Work;
+use self::worker::{SliceOrder, Work};
 use crate::bucket::{Cost, Meter};
 use crate::clock::{Clock, Micros, monotonic};
 use crate::decision::{Decision, Missing, Mode, Reservation};
 use crate::denials::Denials;
 use crate::edges::Edges;
-use crate::local::Local;
+use crate::local::{Local, unavailable};
 use crate::metrics::Metrics;
 use crate::set::{LimitSet, Selection};
 use crate::settlement::Settlement;
-use crate::store::{QuotaStore, Refusal, ReserveRequest, SliceRequest, Snapshot, StoreError};
-use crate::store_request::{Ask, micros};
+use crate::store::{Basis, QuotaStore, Refusal, ReserveRequest, SliceRequest, Snapshot, StoreError};
+use crate::store_request::{Ask, LEASE, micros};
 use crate::usage::Usage;
 use crate::wallet::{Duty, Owner, SPENDABLE, Taken, Wallets, slice_id};
 
@@ -193,6 +193,13 @@ impl Gate {
         self.edges.known()
     }
 
+    /// How many edges are known to spend from the budgets of `limits`, in all regions.
+    pub fn edges_spending(&self, limits: &LimitSet) -> u64 {
+        let shares = limits.buckets(limits.select_all()).filter_map(|bucket| bucket.share());
+        let regions = shares.map(|share| share.leader().regions()).max().unwrap_or(1);
+        regions * u64::from(self.edges.known())
+    }
+
     /// To be called when the store knows what this edge let in alone. The next time that the store is away, this edge may let in as much again.
     pub fn reset_local_spend(&self) {
         if self.is_store_up() && self.local.forget_spent() {
@@ -232,7 +239,7 @@ impl Gate {
         let owner = Owner::of(request);
         let decision = match self.wallets.peek(&owner, &ask, &request.estimate, now) {
             Some(Taken::Paid { reservation, refill }) => {
-                if refill && self.work.try_send(Work::refill(owner.clone(), request)).is_err() {
+                if refill && self.work.try_send(Work::Refill(owner.clone(), Box::new(SliceOrder::of(request)))).is_err() {
                     self.wallets.reserved(&owner, None, 0, now);
                 }
                 Decision::Allowed(reservation)
@@ -319,7 +326,7 @@ impl Gate {
 
     /// Frees the concurrency slots of a request whose client has left, while its cost is not known yet. Never waits.
     pub fn release_slots(&self, reservation: &mut Reservation) {
-        if !reservation.is_leased() {
+        if !reservation.holds_slots() {
             return;
         }
         self.leases.forget(reservation);
@@ -332,6 +339,9 @@ impl Gate {
             Mode::Exact => drop(self.work.try_send(Work::Return(reservation.clone(), keep.clone()))),
         }
         reservation.entries.iter_mut().zip(keep).for_each(|(entry, keep)| entry.held = keep);
+        if reservation.mode != Mode::Slice && reservation.is_leased() {
+            self.leases.watch(reservation, self.now());
+        }
     }
 
     /// Leaves a standing reservation in the store, for another process to settle.
@@ -393,6 +403,10 @@ impl Gate {
     fn decided(&self, request: &ReserveRequest<'_>, mut decision: Decision) -> Decision {
         if let Decision::Rejected(rejection) = &mut decision {
             self.conclude(request, rejection);
+            // Its caller asks again until it is served.
+            if request.terms.basis != Basis::Likely && rejection.is_postpaid_turn() {
+                return decision;
+            }
         }
         self.metrics.decided(&decision);
         if let Decision::Allowed(reservation) = &decision
@@ -406,12 +420,17 @@ impl Gate {
 
     async fn ask_store(&self, owner: &Owner, request: &ReserveRequest<'_>, now: Micros) -> Decision {
         let guard = Abandoned { gate: self, blank: || Ask::reserve(request, now, 1).blank(now), armed: true };
-        let response = self.timed("reserve", self.store.reserve(request)).await;
+        let is_renewed = !request.terms.is_standing && request.limits.budget(request.selection).is_some();
+        let leased = ReserveRequest { lifetime: first_lease(request.lifetime, is_renewed), ..*request };
+        let response = self.timed("reserve", self.store.reserve(&leased)).await;
         guard.disarm();
         match response {
-            Ok(decision) => {
-                match &decision {
-                    Decision::Allowed(reservation) => self.wallets.observe(owner, reservation, now),
+            Ok(mut decision) => {
+                match &mut decision {
+                    Decision::Allowed(reservation) => {
+                        renew_beyond(reservation, request.lifetime - leased.lifetime);
+                        self.wallets.observe(owner, reservation, now);
+                    }
                     Decision::Rejected(_) => self.rejected(request, &decision, now),
                 }
                 decision
@@ -430,7 +449,7 @@ impl Gate {
 
     async fn reserve_and_take(&self, owner: &Owner, request: &ReserveRequest<'_>, now: Micros) -> Decision {
         let reserving = SliceReservationGuard { gate: self, owner, done: false };
-        let response = self.reserve_slices(owner, request.limits, request.selection, &request.estimate, request.lifetime).await;
+        let response = self.reserve_slices(owner, &SliceOrder::of(request)).await;
         match response {
             Ok(Decision::Allowed(slice)) => {
                 reserving.finish(Some(slice), request.lifetime);
@@ -456,39 +475,39 @@ impl Gate {
         }
     }
 
-    async fn reserve_slices(
-        &self,
-        owner: &Owner,
-        limits: &Arc<LimitSet>,
-        selection: Selection,
-        least: &Usage,
-        lifetime: Duration,
-    ) -> Result<Decision, StoreError> {
+    async fn reserve_slices(&self, owner: &Owner, order: &SliceOrder) -> Result<Decision, StoreError> {
         let demand = self.wallets.demand(owner);
         let now = self.now();
         let request = SliceRequest {
             id: slice_id(now),
-            limits,
-            selection,
-            least: *least,
+            limits: &order.limits,
+            selection: order.selection,
+            least: order.least,
             want: demand.want,
             slots: demand.slots,
             divisor: self.edges.known().saturating_mul(2),
-            lifetime: lifetime.saturating_add(Duration::from_micros(SPENDABLE)),
+            lifetime: order.lifetime.saturating_add(Duration::from_micros(SPENDABLE)),
+            awaits_totals: order.awaits_totals,
         };
         let guard = Abandoned { gate: self, blank: || Ask::slice(&request, now).blank(now), armed: true };
-        let response = self.timed("buy_slice", self.store.reserve_slice(&request)).await;
+        let leased = SliceRequest { lifetime: first_lease(request.lifetime, order.limits.budget(order.selection).is_some()), ..request };
         // Without a response the slice may have been reserved all the same; it is then given back, because it will never be spent.
-        if response.is_ok() {
-            guard.disarm();
+        let mut decision = self.timed("buy_slice", self.store.reserve_slice(&leased)).await?;
+        guard.disarm();
+        if let Decision::Allowed(slice) = &mut decision {
+            renew_beyond(slice, request.lifetime - leased.lifetime);
         }
-        response
+        Ok(decision)
     }
 
     /// The store gave no response: this edge decides, and does not ask for this key again for a second.
     fn decide_alone(&self, owner: &Owner, request: &ReserveRequest<'_>, error: &StoreError) -> Decision {
         let now = self.now();
         let missing = if matches!(error, StoreError::SpendUnknown { .. }) { Missing::Spend } else { Missing::Store };
+        if missing == Missing::Spend && request.limits.credits(request.selection).is_none() {
+            // It asks again, at last without waiting for the totals.
+            return Decision::Rejected(unavailable(request.limits.budget(request.selection).cloned(), missing));
+        }
         self.wallets.failed(owner, now + LOCAL_FOR, missing);
         tracing::debug!(%error, "decided by this edge alone");
         let decision = self.local.reserve(request, now, self.edges.known(), missing);
@@ -534,7 +553,7 @@ impl Gate {
             // It responded; only this organisation's spend is unknown.
             Err(StoreError::SpendUnknown { organisation }) => {
                 self.doubt.notify_one();
-                tracing::debug!(%organisation, "credits stay shut until the spend is restored from the ledger");
+                tracing::debug!(%organisation, "budgets and credits wait until the spend is restored from the ledger");
             }
             Err(error) => self.note_failure(error),
         }
@@ -549,6 +568,7 @@ impl Gate {
             *self.back_since.lock() = Some(Instant::now());
             self.metrics.store_state(true, None);
             self.back.notify_waiters();
+            self.leases.renew_soon();
             self.doubt.notify_one();
             tracing::info!("the quota store works again");
         }
@@ -564,6 +584,17 @@ impl Gate {
             tracing::warn!(%error, "the quota store {what}: each edge enforces limits locally");
         }
     }
+}
+
+/// Money is reserved for one lease at a time. Otherwise an edge that is lost would hold it for as long as its requests could have run.
+fn first_lease(lifetime: Duration, is_renewed: bool) -> Duration {
+    if is_renewed { lifetime.min(Duration::from_micros(LEASE)) } else { lifetime }
+}
+
+/// Lets a reservation last for the `rest` of its lifetime after its first lease.
+fn renew_beyond(reservation: &mut Reservation, rest: Duration) {
+    reservation.expires_at = reservation.expires_at.saturating_add(micros(rest));
+    reservation.is_renewed = !rest.is_zero();
 }
 
 /// Gives back what the store may have reserved for a client that left before the store responded.

@@ -74,5 +74,5 @@ pub use share::{
     SharingRegions, Taken, TotalsLog, TotalsPage,
 };
 pub use share::{Counters, Part, StoredPart};
-pub use store::{Pending, QuotaStore, Refusal, Remaining, ReserveRequest, SliceRequest, Snapshot, SpentEntry, StoreError, Terms};
+pub use store::{Basis, Pending, QuotaStore, Refusal, Remaining, ReserveRequest, SliceRequest, Snapshot, SpentEntry, StoreError, Terms};
 pub use usage::Usage;

@@ -58,8 +58,6 @@ impl Local {
                     if limit.funding == Funding::Prepaid {
                         return Decision::Rejected(unavailable(Some(row.bucket.clone()), missing));
                     }
-                    // Nobody knows whether the budget is near its end.
-                    row.worst = row.least;
                     let part = row.bucket.beyond_budget().saturating_sub(self.outrun(row.bucket, now)) / u64::from(edges.max(1));
                     if let Rule::Budget { limit, .. } = &mut row.rule {
                         *limit = part;
@@ -131,6 +129,6 @@ fn untouched(rule: &Rule) -> i64 {
     i64::try_from(rule.capacity()).unwrap_or(i64::MAX)
 }
 
-fn unavailable(bucket: Option<Arc<Bucket>>, missing: Missing) -> Rejection {
+pub(crate) fn unavailable(bucket: Option<Arc<Bucket>>, missing: Missing) -> Rejection {
     Rejection { bucket, retry_after: Some(STORE_WAIT), ..Rejection::of_kind(RejectionKind::Unavailable(missing), Mode::Local) }
 }

@@ -130,7 +130,7 @@ impl RedisStore {
     /// As [`RedisStore::call`], with a longer time-out, because no request waits: a server that is only busy after an outage should not be asked
     /// again too early.
     async fn call_in_background(&self, operation: &'static str, call: &Call) -> Result<Reply, StoreError> {
-        self.judge(operation, call, self.call_timeout * CALM, self.lines.call(call, self.clock.now())).await
+        self.judge(operation, call, self.call_timeout + BACKGROUND_GRACE, self.lines.call(call, self.clock.now())).await
     }
 
     async fn judge(
@@ -170,7 +170,7 @@ impl QuotaStore for RedisStore {
             let mut now = self.server_now();
             for _ in 0..PERIOD_TRIES {
                 let ask = Ask::reserve(request, now, 1);
-                let reply = self.call("reserve", &self.scripts.reserve(&ask, request.limits.credits(request.selection).is_some())).await?;
+                let reply = self.call("reserve", &self.scripts.reserve(&ask, request.awaits_totals())).await?;
                 match reply.verdict("reserve", &ask)? {
                     Some(verdict) => return Ok(ask.decision(verdict, reply.now, Mode::Exact)),
                     None => now = reply.now,
@@ -186,7 +186,8 @@ impl QuotaStore for RedisStore {
             let slow = if settlement.micro_dollars() > LARGE { self.lines.reserve_slow() } else { None };
             let reply = match &slow {
                 Some(line) => {
-                    let reply = self.judge("settle", &call, self.call_timeout * CALM, line.call(&call, self.clock.now())).await?;
+                    let reply =
+                        self.judge("settle", &call, self.call_timeout + BACKGROUND_GRACE, line.call(&call, self.clock.now())).await?;
                     let replicas = line.wait().await;
                     tracing::debug!(replicas, "a large settlement waited for a replica");
                     reply
@@ -208,7 +209,7 @@ impl QuotaStore for RedisStore {
             let mut now = self.server_now();
             for _ in 0..PERIOD_TRIES {
                 let ask = Ask::slice(request, now);
-                let call = self.scripts.reserve(&ask, request.limits.credits(request.selection).is_some());
+                let call = self.scripts.reserve(&ask, request.awaits_totals);
                 let reply = self.call("buy_slice", &call).await?;
                 match reply.verdict("buy_slice", &ask)? {
                     Some(verdict) => return Ok(ask.decision(verdict, reply.now, Mode::Exact)),
@@ -331,7 +332,7 @@ impl RedisStore {
             while running.len() < CALLS_AT_ONCE
                 && let Some(command) = commands.next()
             {
-                running.push(async move { self.lines.run(&command, self.call_timeout * CALM).await });
+                running.push(async move { self.lines.run(&command, self.call_timeout + BACKGROUND_GRACE).await });
             }
             let Some(Some(Ok(_))) = running.next().await else { return };
         }
@@ -363,8 +364,8 @@ impl RedisStore {
     }
 }
 
-/// How many times longer a call may take when no request waits for it.
-const CALM: u32 = 5;
+/// How much longer a call may take when no request waits for it.
+const BACKGROUND_GRACE: Duration = Duration::from_secs(1);
 /// How many calls in the background run at once. Replaying the last half minute of a busy edge then takes a second or two, beside its requests.
 const CALLS_AT_ONCE: usize = 32;
 /// A call is repeated when a new period has begun meanwhile. Midnight falls between two calls at most once.

@@ -355,6 +355,16 @@ impl LimitSet {
         self.buckets.is_empty()
     }
 
+    /// The broadest of these limits that rejects for lack of money.
+    pub(crate) fn budget(&self, selection: Selection) -> Option<&Arc<Bucket>> {
+        self.buckets(selection).find(|bucket| bucket.limit.dimension.is_spend() && !bucket.limit.shadow)
+    }
+
+    /// Whether a postpaid budget can reject a request.
+    pub fn has_postpaid_budget(&self) -> bool {
+        self.buckets.iter().any(|bucket| bucket.limit.is_postpaid_budget() && !bucket.limit.shadow)
+    }
+
     /// The prepaid credits among these limits.
     pub(crate) fn credits(&self, selection: Selection) -> Option<&Arc<Bucket>> {
         self.buckets(selection).find(|bucket| bucket.limit.is_prepaid())

@@ -9,6 +9,7 @@ use ulid::Ulid;
 use crate::bucket::{Bucket, Cost};
 use crate::clock::Micros;
 use crate::decision::{Decision, Reservation};
+use crate::limit::StoreDown;
 use crate::period::Period;
 use crate::set::{LimitSet, Selection};
 use crate::settlement::{Settled, Settlement};
@@ -115,22 +116,39 @@ pub struct ReserveRequest<'a> {
 /// What a request asks of budgets besides its estimate.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Terms {
-    /// The most micro-dollars that it can cost, if its client has limited the output; otherwise 0. Postpaid budgets reserve that in their last tenth.
-    pub worst_cost: u64,
+    /// What postpaid budgets reserve for it.
+    pub basis: Basis,
     /// If the whole balance of prepaid credits is less than its estimate but at least this, it reserves the balance. 0 never does.
     pub least_cost: u64,
-    /// The same for a postpaid budget: its likely cost without the guesses that must not reject it.
+    /// Its likely cost without the guesses that must not reject it. A postpaid budget of at least this amount serves it while anything is
+    /// unspent, and reserves all of that. With 0, the estimate has to fit.
     pub least_likely: u64,
     /// How long it waits if only running requests or other regions' parts are in its way.
     pub max_wait: Duration,
-    /// How long it waits for credits whose store restarts, and then learns again what was spent.
+    /// The longest that it waits for a store that is slow, restarts, or has to learn again what was spent.
     pub max_store_wait: Duration,
-    /// The same for a request and its retries, which keep their place in the queue for credits.
-    pub fingerprint: u64,
-    /// How often its client says that it has tried before, perhaps at other edges.
-    pub retries: u8,
     /// It may outlive this process, so it never comes from a slice. A store that loses it gets it again.
     pub is_standing: bool,
+}
+
+/// The cost that postpaid budgets reserve.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Basis {
+    /// The likely one.
+    #[default]
+    Likely,
+    /// The likely one with its padding. Such a request does not wait for a postpaid budget: its caller may soon let it run on its likely cost.
+    WorstCase {
+        /// So many micro-dollars must be left beside it.
+        margin: u64,
+    },
+}
+
+impl ReserveRequest<'_> {
+    /// Whether its postpaid budgets are to reject it while the store does not know what was spent. Credits always do.
+    pub(crate) fn awaits_totals(&self) -> bool {
+        !self.terms.max_store_wait.is_zero() && self.limits.on_store_down != StoreDown::Open && self.limits.budget(self.selection).is_some()
+    }
 }
 
 /// An edge's demand for a hot key.
@@ -152,6 +170,8 @@ pub struct SliceRequest<'a> {
     pub divisor: u32,
     /// How long the slice stands when nobody settles it.
     pub lifetime: Duration,
+    /// It is refused while the store does not know what was spent, also without credits.
+    pub awaits_totals: bool,
 }
 
 /// What is used and left, at one moment.
@@ -224,7 +244,7 @@ pub enum StoreError {
         /// How long it will not be asked.
         millis: u64,
     },
-    /// The store does not know what an organisation with prepaid credits has spent: it is new, or was wiped.
+    /// The store does not know what an organisation has spent: it is new, or was wiped.
     #[error("the quota store does not know what organisation `{organisation}` has spent: restore its spend from the ledger")]
     SpendUnknown {
         /// The organisation.

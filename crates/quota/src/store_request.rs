@@ -9,7 +9,7 @@ use std::time::Duration;
 use smallvec::SmallVec;
 use ulid::Ulid;
 
-use crate::bucket::{Bucket, Cost, LAST_PART, Rule};
+use crate::bucket::{Bucket, Cost, Rule};
 use crate::clock::Micros;
 use crate::decision::{Decision, Entry, Mode, Rejection, Reservation};
 use crate::gcra::{FULL_SPEED, scaled};
@@ -17,7 +17,7 @@ use crate::limit::{Limit, StoreDown};
 use crate::period::Period;
 use crate::set::{LimitSet, Selection};
 use crate::share::Allowance;
-use crate::store::{Remaining, ReserveRequest, SliceRequest};
+use crate::store::{Basis, Remaining, ReserveRequest, SliceRequest};
 use crate::usage::Usage;
 
 /// How long a slot is held without being renewed.
@@ -37,9 +37,10 @@ pub(crate) struct Row<'a> {
     pub(crate) least: Cost,
     /// The most that is granted.
     pub(crate) want: Cost,
-    /// Takes the place of `least` when less than `low` is left.
-    pub(crate) worst: Cost,
-    pub(crate) low: i64,
+    /// What is reserved at least: `least`, or the worst case of a request that has not earned its estimate.
+    pub(crate) needed: Cost,
+    /// What must be left beside `needed`.
+    pub(crate) margin: Cost,
     /// See [`Allowance::floor`].
     pub(crate) floor: Option<u64>,
 }
@@ -64,9 +65,9 @@ pub(crate) struct Ask<'a> {
 pub(crate) enum StoreDecision {
     /// Per row: what was granted, what is left after that, and the microseconds until the limit is whole again.
     Granted(SmallVec<Given, 4>),
-    /// The row whose limit rejects, how long it will reject, what is left of it, what running requests hold of a budget, and how much of a
-    /// shared one is beyond this cell's part.
-    Rejected { row: usize, wait: Micros, left: i64, running: Cost, outside: Cost },
+    /// The row whose limit rejects, how long it will reject, what is left of it, what running requests hold of a budget, the standing
+    /// reservations among that, and how much of a shared one is beyond this cell's part.
+    Rejected { row: usize, wait: Micros, left: i64, running: Cost, standing: Cost, outside: Cost },
 }
 
 /// A counter as a store has read it.
@@ -93,7 +94,7 @@ impl<'a> Ask<'a> {
         let limits: &'a LimitSet = request.limits;
         let rows = limits
             .buckets(request.selection)
-            .map(|bucket| Row::new(bucket, limits.on_store_down, now, parts, &request.estimate).with_worst_case(request.terms.worst_cost));
+            .map(|bucket| Row::new(bucket, limits.on_store_down, now, parts, &request.estimate).with_basis(request));
         Self {
             id: request.id,
             limits,
@@ -156,6 +157,7 @@ impl<'a> Ask<'a> {
             unenforced: 0,
             spared: 0,
             is_standing: false,
+            is_renewed: false,
         }
     }
 
@@ -190,22 +192,24 @@ impl<'a> Ask<'a> {
                     unenforced,
                     spared: 0,
                     is_standing: self.is_standing,
+                    is_renewed: false,
                 })
             }
-            StoreDecision::Rejected { row, wait, left, running, outside } => {
+            StoreDecision::Rejected { row, wait, left, running, standing, outside } => {
                 let row = &self.rows[row];
                 // Too big means larger than the whole limit, not larger than this region's or this edge's part of it.
                 let whole = row.bucket.rule(row.bucket.limit.amount, now, 1).capacity();
-                let too_big = if let Rule::Rate(_) = row.rule { whole == 0 && row.least > 0 } else { row.needed(signed(whole)) > whole };
+                let too_big = if let Rule::Rate(_) = row.rule { whole == 0 && row.least > 0 } else { row.least > whole };
                 let unspent = left.saturating_add_unsigned(running);
                 let waits = wait < Period::NEVER && !too_big;
                 Decision::Rejected(Rejection {
                     retry_after: waits.then(|| Duration::from_micros(row.at_its_speed(wait))),
                     remaining: amount_left(&row.rule, left),
                     running,
+                    standing,
                     outside,
-                    needed: row.needed(left),
-                    is_by_running: (running > 0 || outside > 0) && signed(row.needed(unspent)) <= unspent,
+                    needed: row.least,
+                    is_by_running: (running > 0 || outside > 0) && signed(row.least) <= unspent,
                     too_big,
                     ..Rejection::by(row.bucket, mode)
                 })
@@ -221,15 +225,18 @@ impl<'a> Row<'a> {
         let Allowance { amount, floor } = bucket.allowance(now, policy);
         let rule = bucket.rule(amount, now, parts.into());
         let least = capped(rule, &bucket.limit, usage);
-        Self { bucket, rule, amount, least, want: least, worst: least, low: 0, floor }
+        Self { bucket, rule, amount, least, want: least, needed: least, margin: 0, floor }
     }
 
     #[inline]
-    fn with_worst_case(mut self, worst_cost: u64) -> Self {
+    fn with_basis(mut self, request: &ReserveRequest<'_>) -> Self {
         let limit = &self.bucket.limit;
-        if worst_cost > self.least && limit.is_postpaid_budget() && !limit.shadow {
-            self.worst = Rule::countable(worst_cost);
-            self.low = signed(limit.amount / LAST_PART);
+        if let Basis::WorstCase { margin } = request.terms.basis
+            && limit.is_postpaid_budget()
+            && !limit.shadow
+        {
+            self.needed = Rule::countable(self.least.saturating_add(request.estimate.padding));
+            self.margin = Rule::countable(margin);
         }
         self
     }
@@ -240,9 +247,9 @@ impl<'a> Row<'a> {
         scaled(wait, FULL_SPEED, rate.speed.max(FULL_SPEED / share.leader().parts()))
     }
 
-    /// What the request must reserve when so much is `left`.
-    pub(crate) fn needed(&self, left: i64) -> Cost {
-        if left < self.low { self.worst } else { self.least }
+    /// Whether the request fits if so much is `available`.
+    pub(crate) fn fits(&self, available: i64) -> bool {
+        signed(self.needed.saturating_add(self.margin)) <= available
     }
 
     /// How long until `least` is available, when only `available` is there now.

@@ -15,7 +15,7 @@ pub struct Usage {
     pub output_tokens: u64,
     /// Money in micro-dollars, rounded up from the exact price.
     pub micro_dollars: u64,
-    /// What prepaid credits reserve beyond an estimate's likely cost: the rest of its worst case.
+    /// The rest of an estimate's worst case, beyond its likely cost. Prepaid credits always reserve it.
     pub padding: u64,
 }
 

@@ -13,7 +13,7 @@ use crate::{CALL, DOLLAR, REGIONS, credits, in_regions, seconds};
 /// Costs 10 cents, and at worst $4. With a short output, that is 50 cents.
 const TURN: Call = Call {
     estimate: Usage { padding: 3_900_000, ..CALL.estimate },
-    terms: Terms { least_cost: DOLLAR / 2, max_wait: seconds(15), ..CALL.terms },
+    terms: Terms { least_cost: DOLLAR / 2, max_wait: seconds(540), ..CALL.terms },
     takes: seconds(8),
     ..CALL
 };
@@ -44,19 +44,19 @@ async fn a_customer_without_an_output_limit_uses_nearly_everything() {
 async fn six_subagents_finish_in_turn_and_none_is_cut_short_for_the_others() {
     for (regions, edges) in [(&REGIONS[..1], 1), (&REGIONS[..1], 2), (&REGIONS[..1], 6), (&REGIONS[..], 2)] {
         let mesh = in_regions(credits(10), regions, edges).await;
-        let agents = (1..=6).map(|number| {
+        let agents = (0..6).map(|_| {
             let mesh = Arc::clone(&mesh);
             async move {
                 for turn in 0..30 {
                     let used = Usage { micro_dollars: DOLLAR / 100, ..TURN.used };
-                    let call = Call { terms: Terms { fingerprint: 100 * number + turn, ..TURN.terms }, used, ..TURN };
+                    let call = Call { used, ..TURN };
                     assert_eq!(mesh.call(regions[regions.len() - 1], call).await, 200, "turn {turn} with {edges} edges in {regions:?}");
                 }
             }
         });
         agents.collect::<JoinSet<_>>().join_all().await;
     }
-    for takes in [30, 45, 60].map(seconds) {
+    for takes in [30, 75, 240].map(seconds) {
         let mesh = in_regions(credits(10), &REGIONS[..1], 1).await;
         let agents = (0..6).map(|_| Arc::clone(&mesh)).map(|mesh| async move { mesh.call("eu", Call { takes, ..TURN }).await });
         assert_eq!(agents.collect::<JoinSet<_>>().join_all().await, [200; 6], "turns of {takes:?}");

@@ -9,7 +9,7 @@ mod mesh;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tidegate_quota::{Dimension, Funding, Limit, Scope, Terms, Usage, Window};
+use tidegate_quota::{Basis, Dimension, Funding, Limit, Scope, Terms, Usage, Window};
 
 use self::mesh::{Call, Mesh};
 
@@ -20,13 +20,11 @@ const CALL: Call = Call {
     estimate: USAGE,
     used: USAGE,
     terms: Terms {
-        worst_cost: 0,
+        basis: Basis::Likely,
         least_cost: 0,
         least_likely: 0,
         max_wait: seconds(15),
         max_store_wait: Duration::ZERO,
-        fingerprint: 0,
-        retries: 0,
         is_standing: false,
     },
     takes: seconds(2),

@@ -341,18 +341,7 @@ impl Mesh {
     /// With the SDKs' two retries. Returns the last status.
     pub(crate) async fn call(&self, region: &str, call: Call) -> u16 {
         for retries in 0..3 {
-            let Err(rejection) = self
-                .send(
-                    region,
-                    Call {
-                        terms: Terms { retries, max_wait: call.terms.max_wait * if retries > 0 { 3 } else { 1 }, ..call.terms },
-                        ..call
-                    },
-                )
-                .await
-            else {
-                break;
-            };
+            let Err(rejection) = self.send(region, call).await else { break };
             match rejection.retry_after.filter(|wait| status(&rejection) != 402 && retries < 2 && wait.as_secs() <= 60) {
                 Some(wait) => sleep(Duration::from_secs(wait.as_secs_f64().ceil() as u64)).await,
                 None => return status(&rejection),

@@ -157,7 +157,15 @@ impl Admissible for Outgoing<'_> {
         let model = state.model(self.server.model);
         let provider = Some(self.server.name());
         let price = Money::from_picodollars(model.ceiling.request.into());
-        let demand = FixedDemand { model, provider, price, tokens: (0, 0), id, timeout: *timeout };
+        let demand = FixedDemand {
+            model,
+            provider,
+            price,
+            tokens: (0, 0),
+            id,
+            timeout: *timeout,
+            max_wait: crate::spend::quota::max_wait(*timeout),
+        };
         Ok(quotas.reserve_fixed(principal, &self.account, demand).await.map_err(EdgeError::from)?)
     }
 

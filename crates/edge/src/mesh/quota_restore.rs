@@ -25,7 +25,7 @@ use crate::spend::quota::{Bound, Budgets, Fallback, MeshRegion, Restored, Spent,
 /// Ends with the edge.
 pub(crate) async fn keep_restored(shared: Arc<Shared>, stopped: Shutdown) {
     let mut rounds = Rounds::new(!matches!(shared.config.quota.store, StoreConfig::Memory));
-    let mut counters = Counters::default();
+    let mut counters = Counters { shut_until: Some(Instant::now() + TOTALS_AWAITED), ..Counters::default() };
     let mut all_at = Instant::now();
     loop {
         let due = rounds.due().unwrap_or(all_at + EVERY);
@@ -37,7 +37,7 @@ pub(crate) async fn keep_restored(shared: Arc<Shared>, stopped: Shutdown) {
             () = in_doubt(&shared), if rounds.heeds_doubt() => {
                 rounds.doubted(Instant::now());
                 counters.in_flux_since = None;
-                tell_own(&shared).await;
+                counters.shut_until = Some(Instant::now() + TOTALS_AWAITED);
             }
             () = sleep_until(due) => {
                 let follows_a_loss = rounds.follows_a_loss(Instant::now());
@@ -80,20 +80,6 @@ async fn in_doubt(shared: &Shared) {
     }
 }
 
-/// Raises budgets to what this edge has spent itself, which needs no wait for the others. Prepaid credits stay shut.
-async fn tell_own(shared: &Shared) {
-    let state = shared.state.load_full();
-    let gate = shared.spend.quotas.gate();
-    let now = shared.clock.unix_micros();
-    let users = shared.spend.quotas.users.active(shared.clock.unix_seconds());
-    let spent = Spent { region: None, users, ..spent_at(shared, &state, Bound::Lower) };
-    let mut due = budgets(shared.access.keys.load_full().iter(), state.owners.with_limits(), &spent, &mut Restored::default(), now);
-    due.remove_prepaid();
-    if gate.all_settled_after_loss(SETTLED_WITHIN).await {
-        restore(gate.store().as_ref(), &due, &spent, now).await;
-    }
-}
-
 async fn control_is_back(shared: &Shared) {
     sleep(if shared.spend.quotas.earlier_spend.is_awaited() { ASK_AGAIN_AT_START } else { ASK_AGAIN }).await;
     while shared.problems.control_lost.get().is_some() {
@@ -112,6 +98,8 @@ struct Counters {
     repeats: VecDeque<(Instant, Budgets)>,
     /// Some were not raised to the totals on control nodes.
     lack_mesh: bool,
+    /// Until then, an empty Redis gets only complete totals. Requests wait for them.
+    shut_until: Option<Instant>,
     /// Since when control nodes say that the region's totals are in flux.
     in_flux_since: Option<Instant>,
     /// The regions that were known at the last round, and those that shared limits.
@@ -226,7 +214,9 @@ impl Counters {
                     self.restored.remove(counter);
                 }
                 // Redis may have lost what edges that are gone had spent, and only control nodes know it.
-                if shares_counters {
+                if shares_counters && self.shut_until.is_some_and(|until| Instant::now() < until) {
+                    due = Budgets::default();
+                } else if shares_counters {
                     due.remove_prepaid();
                 }
             }
@@ -269,6 +259,8 @@ fn spent_at<'a>(shared: &'a Shared, state: &'a RoutingState, bound: Bound) -> Sp
     Spent { own, region: shared.spend.totals.region(), retention, state, probing: None, users: Vec::new(), bound }
 }
 
+/// A little less than postpaid requests wait, so that they get at least this edge's own totals.
+const TOTALS_AWAITED: Duration = Duration::from_millis(3_900);
 /// While requests wait for them.
 const ASK_AGAIN_AT_START: Duration = Duration::from_millis(50);
 const IMPORT_KNOWN_WITHIN: Duration = Duration::from_millis(500);

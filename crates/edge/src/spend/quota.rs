@@ -11,13 +11,16 @@ mod metrics;
 mod reservation_guard;
 mod restored;
 mod start;
+mod turns;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use tidegate_ledger::Money;
-use tidegate_quota::{Decision, Dimension, ForModel, Gate, Mode, Rejection, RejectionKind, Reservation, ReserveRequest, Terms, Usage};
+use tidegate_quota::{
+    Decision, Dimension, ForModel, Gate, LimitSet, Mode, Rejection, RejectionKind, Reservation, ReserveRequest, Selection, Terms, Usage,
+};
 use tidegate_routing::ModelIndex;
 use tidegate_wire::Call;
 use ulid::Ulid;
@@ -60,6 +63,7 @@ pub(crate) struct Quotas {
 }
 
 /// What a request wants.
+#[derive(Clone, Copy)]
 pub(crate) struct Demand<'a> {
     pub(crate) state: &'a RoutingState,
     pub(crate) principal: &'a Arc<Principal>,
@@ -76,10 +80,19 @@ pub(crate) struct Demand<'a> {
     pub(crate) id: Ulid,
     /// Time that the request may take.
     pub(crate) timeout: Duration,
-    /// Nobody waits for it, so it does not wait for running requests either.
-    pub(crate) is_unattended: bool,
-    /// See [`Terms::retries`].
-    pub(crate) retries: u8,
+    /// How long it waits for its turn. Zero if no client waits for it.
+    pub(crate) max_wait: Duration,
+}
+
+/// The limits of a request.
+#[derive(Clone, Copy)]
+struct Selected<'a> {
+    limits: &'a Arc<LimitSet>,
+    /// Those that it reserves from itself.
+    selection: Selection,
+    asked: ForModel<'a>,
+    /// Its attempts reserve from others.
+    by_attempt: bool,
 }
 
 impl Demand<'_> {
@@ -100,6 +113,8 @@ pub(crate) struct FixedDemand<'a> {
     pub(crate) tokens: (u64, u64),
     pub(crate) id: &'a str,
     pub(crate) timeout: Duration,
+    /// How long it waits for its turn.
+    pub(crate) max_wait: Duration,
 }
 
 /// A rejection, with what its response says.
@@ -156,14 +171,29 @@ impl Quotas {
         if selection.is_empty() && !by_attempt {
             return Ok(ReservationGuard::nothing(self));
         }
+        let selected = Selected { limits, selection, asked, by_attempt };
         let estimate = Estimate::of(demand);
+        // Without padding, the cost is no guess.
+        let Some(earned) = demand.account.earned.as_ref().filter(|_| estimate.usage.padding > 0) else {
+            return self.reserve_selected(demand, selected, estimate).await;
+        };
+        match earned.on_estimate() {
+            Some(running) => Ok(self.reserve_selected(demand, selected, estimate).await?.earning(running, &estimate)),
+            None => Box::pin(self.take_turn(earned, demand, selected)).await,
+        }
+    }
+
+    async fn reserve_selected(
+        self: &Arc<Self>,
+        demand: &Demand<'_>,
+        Selected { limits, selection, asked, by_attempt }: Selected<'_>,
+        estimate: Estimate,
+    ) -> Result<ReservationGuard, Box<Rejected>> {
         let by_attempt = by_attempt.then(|| ByAttempt::boxed(limits, asked, estimate, demand));
         if selection.is_empty() {
             return Ok(ReservationGuard::nothing(self).with(by_attempt));
         }
-        let timeout = if demand.is_unattended { Duration::ZERO } else { demand.timeout };
-        let max_wait = max_wait(demand.account, demand.retries).min(timeout);
-        let terms = Terms { max_wait, max_store_wait: MAX_STORE_WAIT.min(timeout), retries: demand.retries, ..estimate.terms };
+        let terms = Terms { max_wait: demand.max_wait, max_store_wait: MAX_STORE_WAIT.min(demand.max_wait), ..estimate.terms };
         let lifetime = demand.timeout + RESERVATION_GRACE;
         let request = ReserveRequest { id: demand.id, limits, selection, estimate: estimate.usage, lifetime, terms };
         let mut held = self.decide(&request, demand.principal).await?.with(by_attempt);
@@ -199,7 +229,7 @@ impl Quotas {
         self: &Arc<Self>,
         principal: &Principal,
         account: &Account,
-        FixedDemand { model, provider, price, tokens: (input_tokens, output_tokens), id, timeout }: FixedDemand<'_>,
+        FixedDemand { model, provider, price, tokens: (input_tokens, output_tokens), id, timeout, max_wait }: FixedDemand<'_>,
     ) -> Result<ReservationGuard, Box<Rejected>> {
         let selected = account.limits.as_ref().map(|limits| (limits, limits.select(model.as_limited(), provider)));
         let Some((limits, selection)) = selected.filter(|(_, selection)| !selection.is_empty()) else {
@@ -207,7 +237,7 @@ impl Quotas {
         };
         let estimate = Usage { input_tokens, output_tokens, micro_dollars: micro_dollars(account.fee.most(price)), ..ONE_REQUEST };
         let selection = if estimate == ONE_REQUEST && provider.is_some() { limits.without_postpaid(selection) } else { selection };
-        let terms = Terms { max_wait: max_wait(account, 0).min(timeout), max_store_wait: MAX_STORE_WAIT.min(timeout), ..Terms::default() };
+        let terms = Terms { max_wait, max_store_wait: MAX_STORE_WAIT.min(timeout), ..Terms::default() };
         self.decide(
             &ReserveRequest { id: request_id(id), limits, selection, estimate, lifetime: timeout + RESERVATION_GRACE, terms },
             principal,
@@ -334,15 +364,14 @@ impl Quotas {
 /// A restart of Redis may take 15 s. Then edges restore its counters, which takes 3 s, and up to 17 s if one of them has not reported.
 const MAX_STORE_WAIT: Duration = Duration::from_secs(35);
 
-/// How long a request waits for running ones that hold the rest of a budget. Those that reserve their worst case take turns more often.
-fn max_wait(account: &Account, retries: u8) -> Duration {
-    Duration::from_secs(match (account.credits, retries) {
-        (None, _) => 5,
-        (Some(_), 0) => 15,
-        // An SDK gives up after its second retry, and a turn of a reasoning model can take a minute.
-        (Some(_), _) => 45,
-    })
+/// How long a request that may take `timeout` waits for its turn. It keeps half of its time, and gets its 429 before the 10 minutes after which
+/// SDKs give up.
+pub(crate) fn max_wait(timeout: Duration) -> Duration {
+    (timeout / 2).min(Duration::from_mins(9))
 }
+
+/// For a request that has something better to do than to wait.
+pub(crate) const BRIEF_WAIT: Duration = Duration::from_secs(5);
 
 /// The ULID of a generation's id.
 pub(crate) fn request_id(id: &str) -> Ulid {

@@ -301,7 +301,8 @@ impl Admissible for Turn<'_> {
                 .reserve_spend(&self.principal, &self.account, served, request_id(self.id), LIFETIME, most)
                 .await?);
         }
-        let demand = FixedDemand { model, provider, price, tokens, id: self.id, timeout: LIFETIME };
+        let demand =
+            FixedDemand { model, provider, price, tokens, id: self.id, timeout: LIFETIME, max_wait: crate::spend::quota::BRIEF_WAIT };
         Ok(worker.shared.spend.quotas.reserve_fixed(&self.principal, &self.account, demand).await?)
     }
 

@@ -1,4 +1,4 @@
-//! Reservations that are renewed while they run: standing ones, and those that hold slots of a concurrency limit.
+//! Reservations that are renewed while they run: those that hold money in a remote store, or slots of a concurrency limit.
 
 use std::collections::HashMap;
 
@@ -23,7 +23,7 @@ impl Leases {
         Self { shards: std::iter::repeat_with(Mutex::default).take(SHARDS).collect() }
     }
 
-    /// Watches a reservation that holds slots.
+    /// Watches a reservation that is leased.
     pub(super) fn watch(&self, reservation: &Reservation, now: Micros) {
         self.shard(reservation.id).lock().insert(reservation.id, (reservation.clone(), now + EVERY));
     }
@@ -45,6 +45,15 @@ impl Leases {
                 }
                 reservation.expires_at > now
             });
+        }
+    }
+
+    /// Makes all of them due: renewals may have failed.
+    pub(super) fn renew_soon(&self) {
+        for shard in &self.shards {
+            for (_, at) in shard.lock().values_mut() {
+                *at = 0;
+            }
         }
     }
 

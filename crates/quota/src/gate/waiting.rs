@@ -1,5 +1,5 @@
-//! Rejections that need not be final: running requests or other regions hold what is left, credits suffice for a shorter output, or the
-//! store that has the credits is restarting.
+//! Rejections that need not be final: running requests or other regions hold what is left, the rest is less than the estimate, or the
+//! store is slow, restarts or lacks the totals.
 
 use std::future::pending;
 use std::sync::Arc;
@@ -12,9 +12,9 @@ use super::Gate;
 use super::queue::Place;
 use crate::bucket::{Bucket, Meter};
 use crate::decision::{Decision, Missing, Mode, Rejection, RejectionKind};
-use crate::limit::{Dimension, StoreDown};
+use crate::limit::StoreDown;
 use crate::share::{Share, Waiting};
-use crate::store::ReserveRequest;
+use crate::store::{Basis, ReserveRequest};
 
 /// What to do about a rejection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -22,7 +22,7 @@ enum Next {
     Reject,
     /// Ask again until the request has waited this long.
     Wait(Duration),
-    /// The same, outside the queue: this edge cannot reach the credits.
+    /// The same, outside the queue: this edge cannot read the counters.
     WaitForStore(Duration),
     /// Ask again for so many micro-dollars.
     Lower(u64),
@@ -43,19 +43,16 @@ struct Funds {
 impl Gate {
     #[cold]
     pub(super) fn is_worth_waiting(&self, request: &ReserveRequest<'_>, rejection: &Rejection) -> bool {
-        self.next(request, rejection) != Next::Reject
+        self.next(request, rejection) != Next::Reject || lacks_totals(request, rejection)
     }
 
     fn next(&self, request: &ReserveRequest<'_>, rejection: &Rejection) -> Next {
-        let Some(bucket) = &rejection.bucket else { return Next::Reject };
-        let max_wait = request.terms.max_wait;
         if rejection.mode == Mode::Local {
-            // Other limits have a local fallback. Credits have none, so they wait for a store that may only be restarting.
-            let may_be_restart = self.down_since.lock().is_none_or(|since| since.elapsed() < RESTART_WITHIN);
-            let longest = request.terms.max_store_wait;
-            let waits = bucket.limit.is_prepaid() && may_be_restart && !longest.is_zero();
-            return if waits { Next::WaitForStore(longest) } else { Next::Reject };
+            return self.next_without_store(request, rejection);
         }
+        let Some(bucket) = &rejection.bucket else { return Next::Reject };
+        // A limit that names a fallback wants the request served by that.
+        let max_wait = if bucket.limit.fallback.is_some() { request.terms.max_wait.min(BRIEF_WAIT) } else { request.terms.max_wait };
         if rejection.is_queued {
             return Next::Wait(max_wait);
         }
@@ -65,29 +62,47 @@ impl Gate {
         };
         let Funds { unspent, reachable, least } = self.funds(bucket, request, rejection);
         let most = reachable.unwrap_or(unspent);
-        let is_postpaid = matches!(bucket.limit.dimension, Dimension::Spend(_)) && !bucket.limit.is_prepaid();
-        if is_postpaid && (1..=most).contains(&request.terms.least_likely) && request.estimate.micro_dollars > most {
-            Next::LowerLikely(most)
+        let is_postpaid = bucket.limit.is_postpaid_budget();
+        // Standing reservations may outlast any client.
+        let soon = most.saturating_sub(rejection.standing);
+        if is_postpaid && request.terms.basis != Basis::Likely {
+            Next::Reject
+        } else if is_postpaid && takes_rest(bucket, request) && (1..request.estimate.micro_dollars).contains(&soon) {
+            Next::LowerLikely(soon)
         } else if least > most || !(rejection.is_by_running || bucket.limit.is_prepaid()) {
             Next::Reject
         } else if bucket.limit.is_prepaid() && rejection.needed > most {
             Next::Lower(most)
         } else if rejection.remaining >= rejection.needed.cast_signed() {
             Next::Wait(max_wait.max(SHARE_TIMEOUT))
-        } else if rejection.is_temporary() && !max_wait.is_zero() {
+        } else if rejection.is_temporary() && rejection.needed <= soon && !max_wait.is_zero() {
             Next::Wait(max_wait)
         } else {
             Next::Reject
         }
     }
 
+    /// Credits have no local fallback, so they wait through a restart of the store. Other limits wait through a slow moment.
+    fn next_without_store(&self, request: &ReserveRequest<'_>, rejection: &Rejection) -> Next {
+        let is_prepaid = rejection.bucket.as_ref().is_some_and(|bucket| bucket.limit.is_prepaid());
+        let (longest, ends_within) = if is_prepaid {
+            (request.terms.max_store_wait, RESTART_WITHIN)
+        } else {
+            (request.terms.max_store_wait.min(BRIEF_WAIT), BRIEF_WAIT)
+        };
+        let may_end = self.down_since.lock().is_none_or(|since| since.elapsed() < ends_within);
+        let is_unavailable = matches!(rejection.kind, RejectionKind::Unavailable(_));
+        if is_unavailable && may_end && !longest.is_zero() { Next::WaitForStore(longest) } else { Next::Reject }
+    }
+
     fn funds(&self, bucket: &Bucket, request: &ReserveRequest<'_>, rejection: &Rejection) -> Funds {
         let unspent = rejection.running.saturating_add_signed(rejection.remaining);
         let unreachable = bucket.share().map_or(Some(0), |share| share.unreachable(bucket.period_start(self.now()), rejection.outside));
-        let lowest = Some(request.terms.least_cost).filter(|least| *least > 0 && bucket.limit.is_prepaid());
-        // A postpaid budget asks for the worst case only while little is left.
-        let least = lowest.unwrap_or(if rejection.is_by_running { request.estimate.amount(&bucket.limit) } else { rejection.needed });
-        Funds { unspent, reachable: unreachable.map(|unreachable| unspent.saturating_sub(unreachable)), least: least.min(rejection.needed) }
+        let least = match request.terms.least_cost {
+            least @ 1.. if bucket.limit.is_prepaid() => least.min(rejection.needed),
+            _ => rejection.needed,
+        };
+        Funds { unspent, reachable: unreachable.map(|unreachable| unspent.saturating_sub(unreachable)), least }
     }
 
     /// Asks again until the request is allowed, or until waiting is of no more use.
@@ -98,7 +113,7 @@ impl Gate {
         // They tell the leader how much is needed.
         let mut wanted = Vec::<Waiting>::new();
         let mut place: Option<Place<'_>> = None;
-        let decision = loop {
+        loop {
             match (self.next(&request, &rejection), &rejection.bucket) {
                 (Next::Lower(cost), _) => request.estimate = request.estimate.at_most(cost),
                 (Next::LowerLikely(cost), _) => request.estimate = request.estimate.likely_at_most(cost),
@@ -120,17 +135,15 @@ impl Gate {
                     place = None;
                     sleep_until((began + longest).min(Instant::now() + LONGEST_PAUSE)).await;
                 }
-                (Next::Wait(_) | Next::WaitForStore(_) | Next::Reject, _) => break Decision::Rejected(rejection),
+                // The totals have not come. The counters still bound what is spent from now on.
+                _ if lacks_totals(&request, &rejection) => request.terms.max_store_wait = Duration::ZERO,
+                (Next::Wait(_) | Next::WaitForStore(_) | Next::Reject, _) => return Decision::Rejected(rejection),
             }
             match self.once(&request).await {
                 Decision::Rejected(again) => rejection = again,
-                allowed @ Decision::Allowed(_) => break allowed,
+                allowed @ Decision::Allowed(_) => return allowed,
             }
-        };
-        if let Some(place) = place {
-            place.leave(matches!(&decision, Decision::Rejected(rejection) if rejection.is_temporary()));
         }
-        decision
     }
 
     fn want(&self, wanted: &mut Vec<Waiting>, share: &Arc<Share>, units: u64) {
@@ -167,6 +180,14 @@ impl Gate {
                 lacks_share(rejection);
             }
         }
+        if request.terms.basis != Basis::Likely && bucket.limit.is_postpaid_budget() {
+            // Only a try on the likely cost can show that the budget is spent.
+            rejection.kind = RejectionKind::Funds;
+            rejection.too_big = false;
+            rejection.is_by_running = true;
+            rejection.retry_after = Some(RUNNING_WAIT);
+            return;
+        }
         if !is_budget || rejection.mode == Mode::Local {
             return;
         }
@@ -180,11 +201,22 @@ impl Gate {
             rejection.is_by_running &= is_by_part || rejection.kind == RejectionKind::Funds;
         }
         if rejection.is_by_running {
-            let ahead = u32::try_from(self.queue.len(&bucket)).unwrap_or(u32::MAX);
-            let waited = if bucket.limit.is_prepaid() { self.queue.age(request, self.now()) } else { Duration::ZERO };
-            rejection.retry_after = Some(RUNNING_WAIT.saturating_mul(ahead.max(1)).max(waited).min(LONGEST_RETRY));
+            rejection.retry_after = Some(RUNNING_WAIT);
         }
     }
+}
+
+/// Whether the request may reserve all that is left of a postpaid budget, if that is less than its estimate.
+fn takes_rest(bucket: &Bucket, request: &ReserveRequest<'_>) -> bool {
+    (1..=bucket.limit.amount).contains(&request.terms.least_likely)
+}
+
+/// Whether the request may go on without the totals that it has waited for.
+fn lacks_totals(request: &ReserveRequest<'_>, rejection: &Rejection) -> bool {
+    rejection.kind == RejectionKind::Unavailable(Missing::Spend)
+        && request.awaits_totals()
+        && request.limits.on_store_down == StoreDown::Local
+        && request.limits.credits(request.selection).is_none()
 }
 
 fn lacks_share(rejection: &mut Rejection) {
@@ -194,13 +226,13 @@ fn lacks_share(rejection: &mut Rejection) {
 
 /// A store that has been down for longer is not restarting, so clients get their error at once.
 const RESTART_WITHIN: Duration = Duration::from_secs(15);
+/// For what has an alternative: a fallback model, or `on_store_down`.
+const BRIEF_WAIT: Duration = Duration::from_secs(5);
 /// How long a request waits for a larger share: long enough for another region to report and to confirm a smaller one.
 const SHARE_TIMEOUT: Duration = Duration::from_secs(4);
-/// How long a client is told to wait while the leader has not responded, and for each request that is to run before it.
+/// How long a client is told to wait while the leader has not responded, and for running requests.
 const LEADER_WAIT: Duration = Duration::from_secs(2);
 const RUNNING_WAIT: Duration = Duration::from_secs(5);
-/// SDKs ignore a `Retry-After` of over a minute.
-const LONGEST_RETRY: Duration = Duration::from_secs(55);
 /// A client's last request may be settled a moment after it has its response.
 const FIRST_PAUSE: Duration = Duration::from_millis(10);
 const LONGEST_PAUSE: Duration = Duration::from_millis(250);

@@ -17,7 +17,7 @@ use crate::decision::{Decision, Reservation};
 use crate::set::{LimitSet, Selection};
 use crate::settlement::Settlement;
 use crate::store::{ReserveRequest, StoreError};
-use crate::store_request::micros;
+use crate::store_request::{LEASE, micros};
 use crate::usage::Usage;
 use crate::wallet::{Duty, Owner};
 
@@ -28,32 +28,34 @@ pub(super) enum Work {
     Settle(Settlement, Instant, Pending),
     /// Give back what a slice holds beyond these costs.
     Return(Reservation, Vec<Cost>),
-    /// Keep the slots of a running request, or of a slice.
+    /// Keep the reservation of a running request, or of a slice.
     Renew(Reservation),
-    Refill(Box<Refill>),
+    Refill(Owner, Box<SliceOrder>),
     /// Look after the store's connections.
     Tend,
 }
 
 /// A slice to be reserved.
 #[derive(Debug)]
-pub(super) struct Refill {
-    owner: Owner,
-    limits: Arc<LimitSet>,
-    selection: Selection,
-    least: Usage,
-    lifetime: Duration,
+pub(super) struct SliceOrder {
+    pub(super) limits: Arc<LimitSet>,
+    pub(super) selection: Selection,
+    pub(super) least: Usage,
+    /// Of each request.
+    pub(super) lifetime: Duration,
+    pub(super) awaits_totals: bool,
 }
 
-impl Work {
-    pub(super) fn refill(owner: Owner, request: &ReserveRequest<'_>) -> Self {
-        Self::Refill(Box::new(Refill {
-            owner,
+impl SliceOrder {
+    /// For requests like this one.
+    pub(super) fn of(request: &ReserveRequest<'_>) -> Self {
+        Self {
             limits: request.limits.clone(),
             selection: request.selection,
             least: request.estimate,
             lifetime: request.lifetime,
-        }))
+            awaits_totals: request.awaits_totals(),
+        }
     }
 }
 
@@ -153,9 +155,12 @@ impl Gate {
                     tracing::debug!(%error, "a slice was not given back yet");
                 }
             }
-            Work::Renew(reservation) => {
+            Work::Renew(mut reservation) => {
+                if reservation.is_renewed {
+                    reservation.expires_at = reservation.expires_at.min(self.now() + LEASE);
+                }
                 if let Err(error) = self.timed("renew", self.store.renew(&reservation)).await {
-                    tracing::debug!(%error, "slots were not renewed yet");
+                    tracing::debug!(%error, "a reservation was not renewed yet");
                 }
             }
             Work::Tend => {
@@ -177,9 +182,8 @@ impl Gate {
                 }
                 self.tending.store(false, Ordering::Relaxed);
             }
-            Work::Refill(refill) => {
-                let Refill { owner, limits, selection, least, lifetime } = *refill;
-                let slice = match self.reserve_slices(&owner, &limits, selection, &least, lifetime).await {
+            Work::Refill(owner, order) => {
+                let slice = match self.reserve_slices(&owner, &order).await {
                     Ok(Decision::Allowed(slice)) => Some(slice),
                     Ok(Decision::Rejected(_)) => None,
                     Err(error) => {
@@ -187,7 +191,7 @@ impl Gate {
                         None
                     }
                 };
-                self.wallets.reserved(&owner, slice, micros(lifetime), self.now());
+                self.wallets.reserved(&owner, slice, micros(order.lifetime), self.now());
             }
         }
     }

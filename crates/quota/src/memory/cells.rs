@@ -60,6 +60,8 @@ struct Spent {
     amount: u64,
     /// The part of it that running requests hold.
     running: u64,
+    /// The part of that which is standing.
+    standing: u64,
     /// See [`Counted::rejected`].
     rejected: u64,
     /// Of a shared budget.
@@ -78,6 +80,7 @@ struct Slot {
 struct Held {
     until: Micros,
     costs: SmallVec<Cost, 4>,
+    is_standing: bool,
 }
 
 /// A rate that is not whole: its organisation's key prefix, its name, and when it will be whole again.
@@ -213,7 +216,7 @@ impl Counters {
         }
         let mut rejection: Option<(usize, Micros)> = None;
         for (index, (row, &(available, _))) in ask.rows.iter().zip(&looks).enumerate() {
-            if !row.bucket.limit.shadow && signed(row.needed(available)) > available - signed(self.outside(row)) {
+            if !row.bucket.limit.shadow && !row.fits(available - signed(self.outside(row))) {
                 let wait = row.wait(available, now);
                 if rejection.is_none_or(|(_, longest)| wait > longest) {
                     rejection = Some((index, wait));
@@ -222,24 +225,24 @@ impl Counters {
         }
         if let Some((row, wait)) = rejection {
             let left = looks[row].0;
-            let running = ask.rows[row].rule.period().map_or(0, |period| {
+            let (running, standing) = ask.rows[row].rule.period().map_or((0, 0), |period| {
                 let counter = self.counter(ask.rows[row].bucket, &period);
-                counter.rejected = ask.rows[row].needed(left);
-                counter.running
+                counter.rejected = ask.rows[row].least;
+                (counter.running, counter.standing)
             });
-            return StoreDecision::Rejected { row, wait, left, running, outside: self.outside(&ask.rows[row]) };
+            return StoreDecision::Rejected { row, wait, left, running, standing, outside: self.outside(&ask.rows[row]) };
         }
         let mut costs = SmallVec::new();
         let given = ask.rows.iter().zip(looks).map(|(row, (available, full_in))| {
             let part = u64::try_from(available).unwrap_or(0).saturating_sub(self.outside(row)) / ask.divisor;
-            let cost = row.want.min(part).max(row.needed(available));
+            let cost = row.want.min(part).max(row.needed);
             self.take(row, ask, cost, now);
             costs.push(cost);
             let full_in = if matches!(row.rule, Rule::Rate(_)) { full_in.saturating_add(cost) } else { full_in };
             Given { held: cost, left: available.saturating_sub(signed(cost)), full_in }
         });
         let given = given.collect();
-        self.reservations.insert(ask.id, Held { until: now.saturating_add(ask.lifetime), costs });
+        self.reservations.insert(ask.id, Held { until: now.saturating_add(ask.lifetime), costs, is_standing: ask.is_standing });
         StoreDecision::Granted(given)
     }
 
@@ -297,6 +300,9 @@ impl Counters {
                 let counter = self.counter(bucket, period);
                 counter.amount = counter.amount.saturating_add(cost);
                 counter.running = counter.running.saturating_add(cost);
+                if ask.is_standing {
+                    counter.standing = counter.standing.saturating_add(cost);
+                }
                 counter.rejected = 0;
             }
         }
@@ -323,13 +329,19 @@ impl Counters {
                 let cost = counted.and_then(|held| held.costs.get(index).copied()).unwrap_or(0);
                 self.replace(entry, reservation, cost, used, now);
                 self.free(entry, reservation.id, 0, cost);
+                if let Some(period) = &entry.period
+                    && counted.is_some_and(|held| held.is_standing)
+                {
+                    let counter = self.counter(&entry.bucket, period);
+                    counter.standing = counter.standing.saturating_sub(cost);
+                }
             }
         }
         settled
     }
 
     fn give_back(&mut self, slice: &Reservation, keep: &[Cost], now: Micros) {
-        let Some(Held { until, costs }) = self.reservations.get(&slice.id) else { return };
+        let Some(Held { until, costs, .. }) = self.reservations.get(&slice.id) else { return };
         if *until <= now {
             return;
         }
@@ -379,7 +391,7 @@ impl Counters {
     }
 
     fn renew(&mut self, reservation: &Reservation, now: Micros) {
-        let Some(Held { until, costs }) = self.reservations.get_mut(&reservation.id) else { return };
+        let Some(Held { until, costs, .. }) = self.reservations.get_mut(&reservation.id) else { return };
         if *until <= now {
             return;
         }
@@ -397,7 +409,15 @@ impl Counters {
         let index = match all.iter().position(|spent| spent.start == period.start) {
             Some(index) => index,
             None => {
-                all.push(Spent { start: period.start, end: period.end, amount: 0, running: 0, rejected: 0, part: Part::default() });
+                all.push(Spent {
+                    start: period.start,
+                    end: period.end,
+                    amount: 0,
+                    running: 0,
+                    standing: 0,
+                    rejected: 0,
+                    part: Part::default(),
+                });
                 all.len() - 1
             }
         };

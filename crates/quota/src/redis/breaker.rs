@@ -12,10 +12,10 @@ pub(super) struct Breaker {
     probing_until: Micros,
 }
 
-/// So many failures ...
+/// So many failures in a row ...
 const FAILURES: usize = 5;
 /// ... within this time open it ...
-const WITHIN: Micros = 1_000_000;
+const WITHIN: Micros = 10_000_000;
 /// ... for this long.
 const OPEN_FOR: Micros = 2_000_000;
 /// A probe whose client left is forgotten after this.
@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn five_failures_in_a_second_open_it_for_two_then_one_call_probes() {
+    fn five_failures_in_a_row_open_it_for_two_then_one_call_probes() {
         let mut breaker = Breaker::default();
         for at in 0..4 {
             breaker.admit(at * 100).unwrap();
@@ -85,8 +85,8 @@ mod tests {
     fn slow_failures_do_not_open_it() {
         let mut breaker = Breaker::default();
         for at in 0..100 {
-            breaker.record(false, at * 300_000);
-            assert!(breaker.admit(at * 300_000 + 1).is_ok());
+            breaker.record(false, at * 3_000_000);
+            assert!(breaker.admit(at * 3_000_000 + 1).is_ok());
         }
     }
 }

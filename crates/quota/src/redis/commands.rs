@@ -35,12 +35,13 @@ impl Reply {
     pub(super) fn verdict(&self, operation: &'static str, ask: &Ask<'_>) -> Result<Option<StoreDecision>, StoreError> {
         match self.what {
             0 => match *self.numbers.as_slice() {
-                [row, wait, left, running, outside] if usize::try_from(row).is_ok_and(|row| row < ask.rows.len()) => {
+                [row, wait, left, running, standing, outside] if usize::try_from(row).is_ok_and(|row| row < ask.rows.len()) => {
                     Ok(Some(StoreDecision::Rejected {
                         row: usize::try_from(row).unwrap_or(0),
                         wait: u64::try_from(wait).unwrap_or(0),
                         left,
                         running: u64::try_from(running).unwrap_or(0),
+                        standing: u64::try_from(standing).unwrap_or(0),
                         outside: u64::try_from(outside).unwrap_or(0),
                     }))
                 }

@@ -22,7 +22,7 @@ pub struct RedisOptions {
     pub database: u16,
     /// Multiplexed connections to each server.
     pub connections: usize,
-    /// How long a call may take when a request waits for it, a reconnect included. Other calls may take five times as long.
+    /// How long a call may take when a request waits for it, a reconnect included. Other calls may take 1 s more.
     pub call_timeout: Duration,
     /// How long the connection to one server may take.
     pub connect_timeout: Duration,
@@ -78,7 +78,7 @@ impl RedisAuth {
 }
 
 impl RedisOptions {
-    /// Options with the defaults: no user, no TLS, 4 connections, 50 ms per call, 250 ms per connect.
+    /// Options with the defaults: no user, no TLS, 4 connections, 1 s per call and per connect.
     pub fn new(topology: RedisTopology) -> Self {
         Self {
             topology,
@@ -95,7 +95,7 @@ impl RedisOptions {
 
 /// Enough that one large response does not hold up the others; more only cost the server file descriptors.
 const DEFAULT_CONNECTIONS: usize = 4;
-/// A request waits at most this long for its quota; ten times the usual 99th percentile within a region.
-const DEFAULT_CALL_TIMEOUT: Duration = Duration::from_millis(50);
-/// A TLS handshake and authentication in the same region, with room.
-const DEFAULT_CONNECT_TIMEOUT: Duration = Duration::from_millis(250);
+/// A busy machine, or a Redis that forks for a snapshot, stalls for some 100 ms. That is no outage.
+const DEFAULT_CALL_TIMEOUT: Duration = Duration::from_secs(1);
+/// The same. It also bounds the check of the server's identity, by which a silent primary is noticed.
+const DEFAULT_CONNECT_TIMEOUT: Duration = Duration::from_secs(1);

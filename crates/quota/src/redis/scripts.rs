@@ -87,14 +87,14 @@ impl Scripts {
         }
     }
 
-    pub(super) fn reserve(&self, ask: &Ask<'_>, prepaid: bool) -> Call {
+    pub(super) fn reserve(&self, ask: &Ask<'_>, awaits_totals: bool) -> Call {
         let slot = &ask.limits.slot;
         let holder = ask.id.to_string();
         let mut call = Call::new(&self.reserve, 2 + 2 * ask.rows.len(), 8 + 11 * ask.rows.len());
         call.keys.push(reservation_key(slot, &holder));
         call.keys.push(marker_key(slot));
         call.number(ask.lifetime);
-        call.number(u64::from(prepaid));
+        call.number(u64::from(awaits_totals || ask.limits.credits(ask.selection).is_some()));
         call.number(ask.divisor);
         call.number(LEASE);
         call.arguments.push(holder);
@@ -112,8 +112,8 @@ impl Scripts {
             call.number(row.want);
             call.rule(&row.rule);
             call.number(u64::from(row.bucket.limit.shadow));
-            call.number(row.worst);
-            call.arguments.push(row.low.to_string());
+            call.number(row.needed);
+            call.number(row.margin);
             call.number(row.floor.unwrap_or(0));
         }
         call

@@ -54,7 +54,9 @@ impl Slice {
 
     /// Pays a request, if everything it needs is here.
     pub(super) fn take(&mut self, ask: &Ask<'_>, now: Micros) -> Option<Reservation> {
-        let needed = |entry: &Entry, free: i64, row: &Row<'_>| row.needed(entry.remaining.saturating_add(free));
+        let fits = |entry: &Entry, free: i64, row: &Row<'_>| {
+            free >= signed(row.needed) && (row.margin == 0 || row.fits(entry.remaining.saturating_add(free)))
+        };
         let pays = !self.closed
             && now < self.spend_until
             && self.reservation.entries.len() == ask.rows.len()
@@ -64,14 +66,14 @@ impl Slice {
                 .iter()
                 .zip(&self.free)
                 .zip(&ask.rows)
-                .all(|((entry, free), row)| is_unchanged(entry, row) && *free >= signed(needed(entry, *free, row)));
+                .all(|((entry, free), row)| is_unchanged(entry, row) && fits(entry, *free, row));
         if !pays {
             return None;
         }
         self.running += 1;
         self.touched = now;
         let entries = self.reservation.entries.iter().zip(&mut self.free).zip(&ask.rows).map(|((entry, free), row)| {
-            let held = needed(entry, *free, row);
+            let held = row.needed;
             *free -= signed(held);
             Entry {
                 bucket: row.bucket.clone(),
@@ -95,6 +97,7 @@ impl Slice {
             unenforced: self.reservation.unenforced,
             spared: 0,
             is_standing: false,
+            is_renewed: self.reservation.is_renewed,
         })
     }
 

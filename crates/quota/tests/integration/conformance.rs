@@ -210,7 +210,7 @@ impl<'a> History<'a> {
         let selection = self.limits.select(ForModel { slug: "a/b", is_free: true }, None);
         let (id, selection) = self.id(selection);
         let limits = self.limits.clone();
-        let request = SliceRequest { id, limits: &limits, selection, least, want, slots, divisor, lifetime };
+        let request = SliceRequest { id, limits: &limits, selection, least, want, slots, divisor, lifetime, awaits_totals: false };
         let memory = self.memory.reserve_slice(&request).await.unwrap();
         let redis = self.redis.reserve_slice(&request).await.unwrap();
         let rows = self.rows(selection);

@@ -78,9 +78,9 @@ pub struct Redis {
     pub database: u16,
     /// Connections to each server. Default: 4.
     pub connections: Option<usize>,
-    /// Timeout of one Redis call, including a reconnect. Default: `50ms`.
+    /// Timeout of one Redis call, including a reconnect. Default: `1s`.
     pub call_timeout: Option<Duration>,
-    /// Timeout of a background connection attempt. Default: `250ms`.
+    /// Timeout of a background connection attempt. Default: `1s`.
     pub connect_timeout: Option<Duration>,
 }
 

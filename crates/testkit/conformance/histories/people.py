@@ -95,9 +95,8 @@ class Agent:
         self.response = text = response.read().decode()
         self.changed = response.headers.get("x-tidegate-changed", "")
         unspent = self.person.budget - self.person.billed()
-        # With an output limit, the worst case must fit in the last tenth.
-        is_strict = self.model == CLAUDE and unspent < 0.11 * self.person.budget
-        if response.status == 402 and not is_strict and unspent > 1.5 * self.person.vendor.cost(turn, turn.output):
+        # An estimate for a client that has left may be a little too high.
+        if response.status == 402 and unspent > 0.01 * self.person.budget:
             raise ViolationError("refused", f"{turn.payer} has ${unspent:.2f} left: {text}")
         if response.status not in (200, 402) and response.headers["x-should-retry"] != "true":
             raise ViolationError("not retried", f"{response.status}: {text}")

@@ -116,7 +116,7 @@ def test_an_agent_spends_nearly_all_of_its_budget(company, team, model):
         assert {agent.ask(output=4_000) for _ in range(10)} == {200}
     Agent(person, model, 60_000).work_until_402()
     print(f"{team}, {model}: {person.billed() / person.budget:.1%} spent")
-    assert 0.9 * person.budget <= person.billed() <= person.budget + 0.15
+    assert 0.99 * person.budget <= person.billed() <= person.budget + 0.15
     wait_until("alert", lambda: not company.events("budget.exhausted", person.name.encode().hex()))
     users = company.regions.json("admin", f"/admin/v1/budgets?workspace={team}")["users"]
     assert any(user["rejecting"] for user in users if person.name.encode().hex() in user["user"])
@@ -135,13 +135,25 @@ def test_a_customer_who_has_spent_everything_keeps_nobody_else_out(company, nami
     assert Agent(customer("b@example.org"), context=100).ask() == 200
 
 
-def test_requests_that_only_running_ones_keep_out_are_told_to_retry(company):
-    person = company.person("regional-5")
-    statuses = at_once([Agent(person) for _ in range(50)])
-    print(f"50 cold requests: {statuses}, {person.billed() / person.budget:.1%} spent")
-    assert set(statuses) == {200, 429}
-    assert 0.9 * person.budget <= person.billed() <= person.budget
-    assert not company.events("budget.exhausted", person.name.encode().hex())
+@both_agents
+@pytest.mark.parametrize(("team", "has_chatted"), [("regional-5", False), ("global-5", True)])
+def test_a_budget_bounds_a_burst_and_the_rest_waits_until_it_is_spent(company, team, model, has_chatted):
+    person = company.person(team)
+    edges = EDGES if team.startswith("global") else EDGES[:2]
+    if has_chatted:
+        assert {Agent(person, model, 100).ask(edge, output=20) for edge in edges * 5} == {200}
+    agents = [Agent(person, model, 2_000) for _ in range(1_000 if is_whole else 100)]
+    with ThreadPoolExecutor(len(agents)) as pool:
+        runs = [pool.submit(agent.ask, edge, 6_000, "text") for agent, edge in zip(agents, itertools.cycle(edges))]
+        # No response ends before the whole burst has arrived.
+        wait_until("arrival", lambda: sum(company.regions.metric(edge, "tidegate_edge_requests_active") for edge in edges) < len(agents))
+        for agent in agents:
+            agent.turn.released.set()
+        statuses = Counter(run.result() for run in runs)
+    each = person.billed() / statuses[200]
+    print(f"{team}, {model}: {statuses}, {person.billed() / person.budget:.1%} spent")
+    assert set(statuses) == {200, 402}
+    assert 0.99 * person.budget <= person.billed() <= person.budget + 8 * each
 
 
 @both_agents

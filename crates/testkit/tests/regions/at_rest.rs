@@ -44,21 +44,10 @@ fn rest(mesh: &ReferenceMesh, leader: &str, duration: Duration, began: Instant) 
         mesh.note(format_args!("from {from} to {to}: {:.0} bytes/s", bytes as f64 / since.elapsed().as_secs_f64()));
     }
     mesh.check_no_election(mark);
-    check_warnings(mesh, logged, duration);
-}
-
-/// Each pod's log had so many lines when the rest began.
-fn check_warnings(mesh: &ReferenceMesh, logged: Vec<usize>, duration: Duration) {
     let mut warnings = Vec::new();
     for (pod, old) in mesh.pods().zip(logged) {
         let is_warning = |line: &&str| line.contains(r#""level":"WARN""#) || line.contains(r#""level":"ERROR""#);
         warnings.extend(pod.log().lines().skip(old).filter(is_warning).map(|line| format!("{pod}: {line:.300}")));
-    }
-    // A call waits for a core twice, in Redis and in the edge. On a machine that is this busy, a rare timeout is no fault of the mesh.
-    if mesh.wan().lateness() * 2 >= REDIS_TIMEOUT {
-        let timeouts = warnings.extract_if(.., |line| line.contains("the quota store did not respond to")).count();
-        let limit = duration.as_secs() / 60;
-        mesh.check(timeouts as u64 <= limit, format_args!("timeouts of Redis on this busy machine: {timeouts} (limit {limit})"));
     }
     mesh.check(warnings.is_empty(), format_args!("warnings and errors in the logs: {}", warnings.len()));
     for warning in warnings.iter().take(5) {
@@ -95,7 +84,5 @@ impl Connections {
 const MINUTE: Duration = Duration::from_secs(60);
 /// Connections are opened at their first use. A node may have nothing to send to a new leader before its next minute of uptime is closed.
 const WARM_UP: Duration = Duration::from_secs(2 * 60);
-/// The default of `call_timeout`.
-const REDIS_TIMEOUT: Duration = Duration::from_millis(50);
 /// Connections and streams are renewed at an age of 24 to 30 minutes.
 const FIRST_RENEWAL: Duration = Duration::from_secs(24 * 60);

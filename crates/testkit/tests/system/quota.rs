@@ -113,8 +113,7 @@ async fn a_thousand_at_once_cannot_outrun_a_budget_that_covers_ten() {
     let served: Vec<&TestResponse> = responses.iter().filter(|response| response.status == 200).collect();
     let rejected: Vec<&TestResponse> = responses.iter().filter(|response| response.status == 402).collect();
     assert_eq!(served.len() + rejected.len(), 1_000, "every answer is one of the two");
-    // What is held is an estimate from above: fewer may be served while others still run, never more.
-    assert!((1..=10).contains(&served.len()), "{} were served", served.len());
+    assert!((10..=11).contains(&served.len()), "{} were served", served.len());
     for response in &rejected {
         assert_eq!(response.error_type(), "payment_required");
         assert_eq!(metadata(response)["limit_source"], "openrouter_key_limit");
@@ -124,10 +123,10 @@ async fn a_thousand_at_once_cannot_outrun_a_budget_that_covers_ten() {
     let key = mesh.get("/v1/key").await.json()["data"].clone();
     let limit = money(&key["limit"]);
     let remaining = money(&key["limit_remaining"]);
-    assert!(spent <= limit, "spent {spent} of {limit}, {remaining} left");
-    // Whole micro-dollars here: nothing was rounded on the way.
-    assert_eq!(limit - remaining, spent, "what is left agrees with what was spent");
-    assert_eq!(money(&key["usage"]), spent, "and so does the ledger");
+    let last = Money::from_picodollars(i128::from(one) * 1_000_000);
+    assert!(limit <= spent && spent < limit + last, "spent {spent} of {limit}");
+    assert_eq!(remaining, Money::ZERO);
+    assert_eq!(money(&key["usage"]), spent, "the ledger agrees");
     mesh.edge.shutdown().await;
 }
 
@@ -137,7 +136,7 @@ fn prompt_tokens() -> u32 {
 }
 
 #[tokio::test]
-async fn who_asks_for_more_than_is_left_is_told_to_ask_for_less() {
+async fn a_budget_serves_its_last_cent_whatever_the_output_limit_and_then_says_that_it_is_spent() {
     let mesh = limited(vec![limit(Dimension::Spend(Window::Day), 600)]).await;
     let of_at_most = |tokens: usize| {
         let mut request = chat("m", "hello");
@@ -146,12 +145,10 @@ async fn who_asks_for_more_than_is_left_is_told_to_ask_for_less() {
     };
     mesh.sim("a").push_script(words(550));
     assert_eq!(mesh.post(CHAT, &of_at_most(550)).await.status, 200);
-    let rejected = mesh.post(CHAT, &of_at_most(500)).await;
-    assert_eq!((rejected.status, metadata(&rejected)["reason"].clone()), (402, "in_flight_budget_exhausted".into()));
-    let remedy = metadata(&rejected)["remedy_hint"].to_string();
-    assert!(remedy.contains("smaller `max_tokens`"), "{remedy}");
-    mesh.sim("a").push_script(words(10));
-    assert_eq!(mesh.post(CHAT, &of_at_most(10)).await.status, 200, "that helps");
+    mesh.sim("a").push_script(words(60));
+    assert_eq!(mesh.post(CHAT, &of_at_most(500)).await.status, 200);
+    let rejected = mesh.post(CHAT, &of_at_most(10)).await;
+    assert_eq!((rejected.status, metadata(&rejected)["reason"].clone()), (402, "budget_exhausted".into()));
     mesh.edge.shutdown().await;
 }
 

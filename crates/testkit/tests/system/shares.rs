@@ -430,14 +430,15 @@ async fn each_time_its_redis_is_away_a_region_spends_its_part_of_a_twentieth_bey
     // Whether the whole budget is spent, as the region's Redis has it: 503 is for what is allocated elsewhere and comes back.
     let is_spent = async || ask(8).await.0 == 402;
     let mut spent = 0.0;
+    let mut last = 0.0;
     loop {
-        let (_, _, cost) = ask(if spent < BUDGET - 2.0 { 100 } else { 8 }).await;
-        spent += cost;
-        if cost == 0.0 && is_spent().await {
-            break;
+        match ask(if spent < BUDGET - 2.0 { 100 } else { 8 }).await {
+            (200, _, cost) => (spent, last) = (spent + cost, cost),
+            (402, ..) => break,
+            _ => {}
         }
     }
-    assert!(spent <= BUDGET + 1e-9, "${spent:.2} with everybody there");
+    assert!(BUDGET - 1e-9 <= spent && spent < BUDGET + last, "${spent:.2} with everybody there");
 
     // An outage that begins before Redis has heard of everything goes on with what is left, which is nothing. Each leaves more time for that.
     let mut outages = Vec::new();

@@ -60,16 +60,14 @@ impl Prometheus {
         series.filter(|(_, value): &(_, f64)| !value.is_nan()).collect()
     }
 
-    /// Alerts that fire, and those that will unless something changes. The disk of this machine may really be full, and its load may make
-    /// calls to Redis time out for a moment.
+    /// Alerts that fire, and those that will unless something changes. The disk of this machine may really be full.
     fn alerts(&self) -> BTreeSet<String> {
         let alerts = self.get("alerts").unwrap();
         let named = alerts["alerts"].as_array().unwrap().iter().map(|alert| {
             let label = |name: &str| alert["labels"][name].as_str().unwrap_or("-").to_owned();
             format!("{} {} {} {}", label("alertname"), label("provider"), label("region"), alert["state"].as_str().unwrap())
         });
-        let is_brief_timeout = |alert: &str| alert.starts_with("TidegateLimitStoreDown") && alert.ends_with("pending");
-        named.filter(|alert| !alert.starts_with("TidegateDiskFull") && !is_brief_timeout(alert)).collect()
+        named.filter(|alert| !alert.starts_with("TidegateDiskFull")).collect()
     }
 }
 
@@ -98,17 +96,10 @@ fn a_provider_that_fails_raises_its_alert_and_every_panel_has_data() {
     the_list_is_that_of_the_processes(port);
 
     until_within("the rules to know providers", KNOWN, || !prometheus.query("tidegate:provider_up").is_empty());
-    until_within("every edge to reach its Redis", KNOWN, || prometheus.query("tidegate_quota_store_up == 0").is_empty());
-    let mut alerts = prometheus.alerts();
-    assert_eq!(alerts, BTreeSet::new(), "all is well");
+    assert_eq!(prometheus.alerts(), BTreeSet::new(), "all is well");
     fault(port, "kelpforge", "status=500");
     let expected = BTreeSet::from(["ap", "eu", "us"].map(|region| format!("TidegateProviderUnwell kelpforge {region} firing")));
-    let known = until_within("the alert", KNOWN, || {
-        if std::mem::replace(&mut alerts, prometheus.alerts()) != alerts {
-            println!("alerts: {alerts:?}");
-        }
-        alerts == expected
-    });
+    let known = until_within("the alert", KNOWN, || prometheus.alerts() == expected);
     println!("a provider fails: its alert fires after {:.0} s", known.as_secs_f64());
 
     everything_happens(folder.path(), port, &near, &far);

@@ -19,6 +19,7 @@ use crate::active_config::hash;
 use crate::active_config::known_names::KnownNames;
 use crate::active_config::rules::{ActiveRules, RuleCompiler};
 use crate::config::{ClaimMapping, IssuerConfig, KeyConfig, KeyPolicy, MeshConfig, OrganisationConfig, Rules, WorkspaceConfig};
+use crate::earned::Earned;
 
 /// The organisations and workspaces of one configuration.
 #[derive(Debug, Default)]
@@ -74,6 +75,8 @@ pub(crate) struct Account {
     pub(crate) fee: Fee,
     /// Limits of the key, its workspace and its organisation; `None` without any.
     pub(crate) limits: Option<Arc<LimitSet>>,
+    /// `None` without a postpaid budget.
+    pub(crate) earned: Option<Arc<Earned>>,
     /// Credits that its organisation has purchased, micro-dollars; `None` when nothing is prepaid.
     pub(crate) credits: Option<u64>,
     /// The models and providers that it may use.
@@ -332,6 +335,7 @@ impl Account {
                 mapped.map(|policy| &policy.rules),
                 Some(&own.policy.own.rules),
             ])?,
+            earned: limits.as_ref().is_some_and(|limits| limits.has_postpaid_budget()).then(Arc::default),
             limits,
             rejection: None,
             grant_ends,
@@ -362,6 +366,7 @@ impl Account {
             tenant: 0,
             fee: Fee::default(),
             limits: None,
+            earned: None,
             credits: None,
             restrictions: Arc::clone(&owners.restrictions),
             rules: None,

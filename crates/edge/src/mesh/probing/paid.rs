@@ -127,8 +127,7 @@ async fn request(
     let forecast = Forecast::uncached(needs.prompt_tokens);
     let demand = Demand {
         forecast: &forecast,
-        is_unattended: true,
-        retries: 0,
+        max_wait: std::time::Duration::ZERO,
         state: &state,
         principal: &payer,
         account: &account,

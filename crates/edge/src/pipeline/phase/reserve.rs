@@ -1,18 +1,20 @@
 //! Phase `reserve`: reserves the request's estimated usage from the limits of its key, workspace and organization.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use tidegate_quota::{ForModel, RejectionKind};
 use tidegate_routing::ModelIndex;
 use tidegate_wire::Task;
 
 use super::ModelRequest;
+use crate::active_config::auth::AuthFailure;
 use crate::error::EdgeError;
 use crate::forecast::Prompt;
 use crate::pipeline::generation::Part;
 use crate::spend::quota::{self, Demand, Rejected, ReservationGuard};
 
-/// Rejects a request that a limit has no room for. Waits only if the quota store has to be asked.
+/// Rejects a request that a limit has no room for. Waits if the quota store has to be asked, and for its turn at a budget.
 pub(crate) async fn run(request: &mut ModelRequest<'_>) -> Result<ReservationGuard, EdgeError> {
     forecast(request);
     if request.account.limits.is_none() {
@@ -23,6 +25,10 @@ pub(crate) async fn run(request: &mut ModelRequest<'_>) -> Result<ReservationGua
         Ok(held) => held,
         Err(rejected) => Box::pin(with_other_models(request, rejected)).await?,
     };
+    // It may have waited for minutes.
+    if request.worker.shared.access.revoked_keys.includes(|| &request.principal.public_id, &mut 0) {
+        return Err(EdgeError::Auth(AuthFailure::Revoked));
+    }
     if let Some(tokens) = held.paid_output() {
         limit_output(request, tokens)?;
     }
@@ -72,9 +78,18 @@ pub(super) fn demand<'a>(request: &'a ModelRequest<'_>, round: u8) -> Demand<'a>
         forecast: &request.forecast,
         id: quota::id_of_round(&arrived.id, round),
         timeout: (*timeout).min(quota::RENEWED_AFTER),
-        retries: request.hints.sdk_retries,
-        is_unattended: request.deferral.is_some() || matches!(request.part.as_deref(), Some(Part::Copy { .. })),
+        max_wait: max_wait(request),
     }
+}
+
+#[inline]
+fn max_wait(request: &ModelRequest<'_>) -> Duration {
+    if request.deferral.is_some() || matches!(request.part.as_deref(), Some(Part::Copy { .. })) {
+        return Duration::ZERO;
+    }
+    let longest = quota::max_wait(request.timeout);
+    // A free model can serve it without its paid fallbacks.
+    if request.state.model(request.models[0]).ceiling.free { longest.min(quota::BRIEF_WAIT) } else { longest }
 }
 
 /// A limit of some models removes these from the request's choice, and adds its fallback. A budget removes the paid fallbacks of a free model.

@@ -32,7 +32,6 @@ impl ByAttempt {
 
     pub(super) fn cost_at_most(&mut self, micro_dollars: u64) {
         self.estimate.usage = self.estimate.usage.at_most(micro_dollars);
-        self.estimate.terms.worst_cost = self.estimate.terms.worst_cost.min(micro_dollars);
     }
 }
 

@@ -1,4 +1,4 @@
-//! What a request reserves. Postpaid budgets and rates take its likely usage. Prepaid credits take its worst case.
+//! What a request reserves: its likely usage, and its worst case.
 
 use memchr::memmem;
 use tidegate_ledger::{Billable, Fee, Invoice, Metered, Money, PriceOption, PriceOptions, PriceTime};
@@ -47,7 +47,9 @@ impl Estimate {
         // Embeddings, images and audio have neither a cache nor an open end.
         let is_open = worst_cost > 0 && demand.call.api().task() == Task::Converse;
         let micro_dollars = if is_open { micro_dollars(bound.fee.most(likely_cost(demand, &tokens))).max(1) } else { worst_cost };
-        let mut terms = Terms { worst_cost: if demand.max_output.is_some() { worst_cost } else { 0 }, ..Terms::default() };
+        // A budget serves a waiting client to its last cent. Batches and the gateway's own requests stay within it.
+        let takes_rest = is_open && !demand.max_wait.is_zero();
+        let mut terms = Terms { least_likely: if takes_rest { micro_dollars } else { 0 }, ..Terms::default() };
         let least_prompt = demand.forecast.with_short_attachments().to_reserve();
         if is_open && (least_prompt.prompt_tokens < tokens.prompt_tokens || likely_output > usual_output.saturating_add(LIKELY_UNKNOWN)) {
             terms.least_likely = least_likely(demand, bound.fee, least_prompt, usual_output);
@@ -55,7 +57,6 @@ impl Estimate {
         if is_prepaid && is_open {
             let least = UpperBound::of(demand, true, demand.forecast.least_tokens(demand.prompt_tokens));
             terms.least_cost = least.cost(bound.output_tokens.min(SHORTEST_USEFUL));
-            terms.fingerprint = demand.call.conversation_hash() ^ demand.call.as_sent().len() as u64;
         }
         let usage = Usage {
             requests: 1,

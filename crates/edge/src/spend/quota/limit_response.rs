@@ -82,10 +82,9 @@ pub(crate) fn explain(rejection: &Rejection) -> Explanation {
         },
         RejectionKind::Funds => Explanation {
             message: format!("{whose} has {what} of {amount}, and what is left of it does not cover this request."),
-            reason: if rejection.remaining > 0 { "in_flight_budget_exhausted" } else { "budget_exhausted" },
+            reason: "budget_exhausted",
             limit_source: source(limit),
             remedy: match limit.funding {
-                _ if rejection.is_by_running => "Set a smaller `max_tokens`, or try again when other requests have ended.",
                 Funding::Prepaid if rejection.remaining > 0 => "Add credits, shorten the prompt, or name a cheaper model.",
                 _ if rejection.remaining > 0 => "Set a smaller `max_tokens`, shorten the prompt, or name a cheaper model.",
                 Funding::Prepaid => "Add credits.",

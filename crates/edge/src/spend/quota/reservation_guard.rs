@@ -5,6 +5,7 @@ use std::sync::Arc;
 use tidegate_quota::{Reservation, Usage};
 
 use super::{ByAttempt, Demand, Estimate, ONE_REQUEST, Quotas};
+use crate::earned::Running;
 use crate::spend::ledger::PendingSettlement;
 
 /// The guard. Dropping it releases everything, also the count of the request itself, because nothing was sent.
@@ -14,20 +15,28 @@ pub(crate) struct ReservationGuard {
     /// What its attempts need for reservations of their own.
     by_attempt: Option<Box<ByAttempt>>,
     paid_output: Option<u32>,
+    /// Its place among the requests that its client may run.
+    running: Option<Running>,
 }
 
 impl ReservationGuard {
     /// For a request that reserves nothing.
     pub(crate) fn nothing(quotas: &Arc<Quotas>) -> Self {
-        Self { quotas: Arc::clone(quotas), reservation: None, by_attempt: None, paid_output: None }
+        Self { quotas: Arc::clone(quotas), reservation: None, by_attempt: None, paid_output: None, running: None }
     }
 
     pub(super) fn of(quotas: &Arc<Quotas>, reservation: Reservation) -> Self {
-        Self { quotas: Arc::clone(quotas), reservation: Some(reservation), by_attempt: None, paid_output: None }
+        Self { quotas: Arc::clone(quotas), reservation: Some(reservation), by_attempt: None, paid_output: None, running: None }
     }
 
     pub(super) fn with(mut self, by_attempt: Option<Box<ByAttempt>>) -> Self {
         self.by_attempt = by_attempt;
+        self
+    }
+
+    pub(super) fn earning(mut self, mut running: Running, estimate: &Estimate) -> Self {
+        running.likely_cost = estimate.usage.micro_dollars;
+        self.running = Some(running);
         self
     }
 
@@ -86,6 +95,9 @@ impl ReservationGuard {
     /// Settles the reservation with what was `used`. Limits of other models than the one that `served` do not count it; `None` where only the
     /// model asked for can have served. Returns the pending settlement if it must wait for the record to be written.
     pub(crate) fn settle(&mut self, used: Usage, served: Option<&str>) -> Option<PendingSettlement> {
+        if let Some(running) = self.running.take() {
+            running.end(&used);
+        }
         let mut reservation = self.reservation.take()?;
         if let Some(model) = served {
             reservation.served_by(model);

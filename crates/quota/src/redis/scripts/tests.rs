@@ -9,7 +9,7 @@ fn the_scripts_are_the_ones_that_were_released() {
         [&scripts.reserve, &scripts.settle, &scripts.give_back, &scripts.renew, &scripts.snapshot, &scripts.restore, &scripts.alive];
     let digests = digests.map(|script| script.digest.as_str());
     let released = [
-        "5738206458654b5ca7349b6ce4d29b95587f9ccc",
+        "0561ec2e7f423da1d86c72f02f3f530c0a0e87b5",
         "8dcbe43bfcc424d296030cbe2e580cde06eb6a7a",
         "94458dad131e3fd65cb0de188667671b40a9ddbd",
         "adc97adf62ae562ed80fc56258dad81daa75434f",

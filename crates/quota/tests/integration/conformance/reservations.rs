@@ -1,6 +1,8 @@
-//! What a budget reserves near its end, and what becomes of reservations that outlast their edge or their store.
+//! What a budget reserves, and what becomes of reservations that outlast their edge or their store.
 
-use tidegate_quota::{Assign, Part, Period, Share, ShareReporter, Shares, SpentEntry, SystemClock, Terms};
+use tidegate_quota::{
+    Assign, Basis, Gate, GateOptions, GateWorker, Part, Period, Share, ShareReporter, Shares, SpentEntry, SystemClock, Terms,
+};
 
 use super::*;
 
@@ -43,30 +45,92 @@ async fn each_counter_decides_what_it_reserves_and_whether_a_rejection_is_final(
     let clock = Arc::new(ManualClock(SystemClock.now().into()));
     let stores: [&dyn QuotaStore; 2] = [&MemoryStore::new(clock.clone()), &redis_at(&server, &clock)];
     // What two requests in a row reserve, or whether only the other one is in the way.
-    for (funding, has_output_limit, spent, expected) in [
-        (Funding::Postpaid, true, 0, [Ok(10), Ok(10)]),
-        (Funding::Postpaid, true, 900, [Ok(10), Ok(80)]),
-        (Funding::Postpaid, true, 910, [Ok(80), Err(true)]),
-        (Funding::Postpaid, true, 930, [Err(false), Err(false)]),
-        (Funding::Postpaid, false, 985, [Ok(10), Err(true)]),
-        (Funding::Postpaid, false, 995, [Err(false), Err(false)]),
-        (Funding::Prepaid, true, 910, [Ok(30), Ok(30)]),
-        (Funding::Prepaid, true, 950, [Ok(30), Err(true)]),
+    let worst = |margin| Basis::WorstCase { margin };
+    for (funding, basis, spent, expected) in [
+        (Funding::Postpaid, Basis::Likely, 0, [Ok(10), Ok(10)]),
+        (Funding::Postpaid, Basis::Likely, 985, [Ok(10), Err(true)]),
+        (Funding::Postpaid, Basis::Likely, 995, [Err(false), Err(false)]),
+        (Funding::Postpaid, worst(0), 940, [Ok(30), Ok(30)]),
+        (Funding::Postpaid, worst(0), 941, [Ok(30), Err(true)]),
+        (Funding::Postpaid, worst(100), 840, [Ok(30), Ok(30)]),
+        (Funding::Postpaid, worst(100), 841, [Ok(30), Err(true)]),
+        (Funding::Prepaid, worst(100), 910, [Ok(30), Ok(30)]),
+        (Funding::Prepaid, Basis::Likely, 950, [Ok(30), Err(true)]),
     ] {
         for store in stores {
             let limits = budget(funding);
             restore(store, &limits, spent).await;
             for expected in expected {
-                let found =
-                    match reserve(store, &limits, Terms { worst_cost: if has_output_limit { 80 } else { 0 }, ..Terms::default() }).await {
-                        Decision::Allowed(reservation) => Ok(reservation.entries[0].held),
-                        Decision::Rejected(rejection) => Err(rejection.is_temporary()),
-                    };
+                let found = match reserve(store, &limits, Terms { basis, ..Terms::default() }).await {
+                    Decision::Allowed(reservation) => Ok(reservation.entries[0].held),
+                    Decision::Rejected(rejection) => Err(rejection.is_temporary()),
+                };
                 let is_rejecting = store.snapshot(&limits, limits.select_all()).await.unwrap().limits[0].is_rejecting;
-                assert_eq!((found, is_rejecting), (expected, expected == Err(false)), "{funding:?} {has_output_limit} {spent}");
+                assert_eq!((found, is_rejecting), (expected, expected == Err(false)), "{funding:?} {basis:?} {spent}");
             }
         }
     }
+}
+
+/// A gate on Redis, and its worker, which does not run yet.
+fn gate_at(server: &Server, clock: &Arc<ManualClock>) -> (Arc<Gate>, GateWorker) {
+    Gate::new(Arc::new(redis_at(server, clock)), clock.clone(), GateOptions::default(), &prometheus::Registry::new()).unwrap()
+}
+
+/// Likely to cost 10, and 30 with padding. It may run for 20 minutes.
+fn long_request(limits: &Arc<LimitSet>, terms: Terms) -> ReserveRequest<'_> {
+    let estimate = Usage { micro_dollars: 10, padding: 20, ..Usage::default() };
+    let id = Ulid::from_parts(1, fastrand::u128(..));
+    ReserveRequest { id, limits, selection: limits.select_all(), estimate, lifetime: Duration::from_mins(20), terms }
+}
+
+#[tokio::test]
+async fn the_reservation_of_a_lost_edge_ends_with_its_lease_and_counts_once() {
+    let server = Server::start(&["--appendonly", "no"]);
+    let clock = Arc::new(ManualClock(SystemClock.now().into()));
+    let (gate, _lost_worker) = gate_at(&server, &clock);
+    let store = gate.store().as_ref();
+    let limits = budget(Funding::Prepaid);
+    restore(store, &limits, 0).await;
+    let Decision::Allowed(reservation) = gate.reserve(&long_request(&limits, Terms::default())).await else { panic!("there is room") };
+
+    clock.0.fetch_add(59_000_000, Ordering::SeqCst);
+    assert_eq!(counted(store, &limits).await, (30, 30));
+    clock.0.fetch_add(2_000_000, Ordering::SeqCst);
+    assert_eq!(counted(store, &limits).await, (10, 0), "its likely cost stays");
+
+    let settlement = Settlement::new(reservation, &Usage { micro_dollars: 7, ..Usage::default() });
+    for _ in 0..2 {
+        gate.settle_journalled(&settlement).await.unwrap();
+        assert_eq!(counted(store, &limits).await, (7, 0));
+    }
+}
+
+#[tokio::test]
+async fn a_postpaid_request_waits_for_the_totals_of_an_empty_redis_and_then_goes_by_its_policy() {
+    let server = Server::start(&["--appendonly", "no"]);
+    let clock = Arc::new(ManualClock(SystemClock.now().into()));
+    let (gate, _worker) = gate_at(&server, &clock);
+    let waiting = |millis| Terms { max_store_wait: Duration::from_millis(millis), ..Terms::default() };
+    let status = |decision| match decision {
+        Decision::Allowed(_) => 200,
+        Decision::Rejected(rejection) => rejection.kind.status(),
+    };
+    for (policy, expected) in [(StoreDown::Local, 200), (StoreDown::Open, 200), (StoreDown::Closed, 503)] {
+        let subject = Subject { organisation: "acme".into(), workspace: None, key: "key".into() };
+        let limits =
+            Arc::new(LimitSet::compile(subject, &[Limit::new(Scope::Key, Dimension::Spend(Window::Total), 1_000)], policy).unwrap());
+        assert_eq!(status(gate.reserve(&long_request(&limits, waiting(20))).await), expected, "{policy:?}");
+    }
+
+    let (gate, _worker) = gate_at(&server, &clock);
+    let spent = budget(Funding::Postpaid);
+    let restoring = async {
+        gate.spend_in_doubt().await;
+        restore(gate.store().as_ref(), &spent, 1_000).await;
+    };
+    let request = long_request(&spent, waiting(5_000));
+    assert_eq!(status(tokio::join!(gate.reserve(&request), restoring).0), 402);
 }
 
 #[tokio::test]

@@ -1,7 +1,10 @@
 //! Tests what each kind of limit counts, rejects and reports.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
+
+use tokio::time::Instant;
 
 use prometheus::Registry;
 use tidegate_quota::{
@@ -227,7 +230,7 @@ async fn the_memory_stores_file_is_written_when_the_worker_ends() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_request_waits_briefly_for_the_running_one_that_holds_its_budget() {
+async fn a_request_waits_for_the_running_one_that_holds_its_budget() {
     bench(async |bench| {
         let limits = set(&[Limit::new(Scope::Key, Dimension::Spend(Window::Day), 100)]);
         let Decision::Allowed(running) = bench.gate.reserve(&bench.request(&limits, usage(80))).await else { panic!("there is room") };
@@ -242,6 +245,79 @@ async fn a_request_waits_briefly_for_the_running_one_that_holds_its_budget() {
         assert!(matches!(tokio::join!(bench.gate.reserve(&request), ending).0, Decision::Allowed(_)));
     })
     .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_budget_serves_a_guess_while_anything_is_left_and_a_known_price_while_it_fits() {
+    // What is spent of 100, the estimate, the least that it is without guesses, and what is reserved.
+    for (spent, estimate, least_likely, expected) in
+        [(99, 50, 50, Some(1)), (100, 50, 50, None), (99, 50, 0, None), (0, 150, 150, None), (0, 150, 60, Some(100))]
+    {
+        bench(async |bench| {
+            let limits = set(&[Limit::new(Scope::Key, Dimension::Spend(Window::Day), 100)]);
+            let Decision::Allowed(earlier) = bench.gate.reserve(&bench.request(&limits, usage(1))).await else { panic!("there is room") };
+            bench.gate.settle(earlier, &usage(spent));
+            pause(10).await;
+            let mut request = bench.request(&limits, usage(estimate));
+            request.terms.least_likely = least_likely;
+            let reserved = match bench.gate.reserve(&request).await {
+                Decision::Allowed(reservation) => Some(reservation.entries[0].held),
+                Decision::Rejected(_) => None,
+            };
+            assert_eq!(reserved, expected, "{estimate} after {spent}");
+        })
+        .await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_request_waits_for_minutes_behind_a_running_one_and_not_behind_a_batch() {
+    for (is_standing, seconds) in [(false, 300), (true, 0)] {
+        bench(async |bench| {
+            let limits = set(&[Limit::new(Scope::Key, Dimension::Spend(Window::Day), 100)]);
+            let mut first = bench.request(&limits, usage(80));
+            first.terms.is_standing = is_standing;
+            let Decision::Allowed(running) = bench.gate.reserve(&first).await else { panic!("there is room") };
+            let mut request = bench.request(&limits, usage(50));
+            request.terms.max_wait = Duration::from_secs(540);
+            let began = Instant::now();
+            let waiting = async { (matches!(bench.gate.reserve(&request).await, Decision::Allowed(_)), began.elapsed().as_secs()) };
+            let ending = async {
+                pause(300_000).await;
+                bench.gate.settle(running, &usage(20));
+            };
+            assert_eq!(tokio::join!(waiting, ending).0, (!is_standing, seconds));
+        })
+        .await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_moment_of_the_store_rejects_nobody_and_an_outage_makes_nobody_wait() {
+    for policy in [StoreDown::Local, StoreDown::Closed] {
+        for (away_millis, expected) in [(2_000, true), (60_000, false)] {
+            bench(async |bench| {
+                // The request is more than the allowance of 5 %.
+                let limits = set_with(&[Limit::new(Scope::Key, Dimension::Spend(Window::Day), 100)], policy);
+                let is_served = async || {
+                    let mut request = bench.request(&limits, usage(10));
+                    request.terms.max_store_wait = Duration::from_secs(35);
+                    matches!(bench.gate.reserve(&request).await, Decision::Allowed(_))
+                };
+                bench.remote.away.store(true, Ordering::SeqCst);
+                let returning = async {
+                    pause(away_millis).await;
+                    bench.remote.away.store(false, Ordering::SeqCst);
+                };
+                let began = Instant::now();
+                let twice = async { ([is_served().await, is_served().await], began.elapsed().as_secs()) };
+                let (served, seconds) = tokio::join!(twice, returning).0;
+                assert_eq!(served, [expected; 2], "{policy:?}, {away_millis} ms");
+                assert!(seconds <= 6, "the second request has waited too: {seconds} s");
+            })
+            .await;
+        }
+    }
 }
 
 #[tokio::test(start_paused = true)]
