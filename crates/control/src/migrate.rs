@@ -145,7 +145,7 @@ impl Migrator {
         let mut owners = Vec::new();
         for kind in [Kind::Organisation, Kind::Workspace, Kind::Key] {
             for (id, resource) in state.newest().of_kind(kind) {
-                if (self.read_limits)(kind, &resource.body).limits.iter().any(|limit| limit.global) {
+                if (self.read_limits)(kind, &resource.body).limits.iter().any(|limit| limit.global && !limit.is_global_by_default) {
                     owners.push(id.to_string());
                 }
             }

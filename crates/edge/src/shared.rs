@@ -181,6 +181,15 @@ impl Shared {
         self.config.quota.is_shared() || self.config.control.as_ref().is_some_and(|link| link.is_only_edge)
     }
 
+    /// Takes over how many edges the region has. Without Redis, they share global limits through the leader.
+    pub(crate) fn set_region_edges(&self, edges: u32) {
+        let gate = self.spend.quotas.gate();
+        gate.set_live_edges(edges);
+        if !self.counts_region() && self.state.load().owners.shares().set_has_peers(gate.live_edges() > 1) {
+            self.spend.limits_changed.notify_one();
+        }
+    }
+
     /// New requests need one of these keys.
     pub(crate) fn accept_keys(&self, keys: Keys) {
         self.access.keys.store(Arc::new(keys));

@@ -73,6 +73,7 @@ impl v1::ShareReport {
             whole: report.whole,
             used: report.used,
             is_stored: report.is_stored,
+            spent_elsewhere: report.spent_elsewhere,
         }
     }
 
@@ -91,6 +92,7 @@ impl v1::ShareReport {
             whole: self.whole,
             used: self.used,
             is_stored: self.is_stored,
+            spent_elsewhere: self.spent_elsewhere,
         }
     }
 }
@@ -130,14 +132,14 @@ impl From<v1::ShareAssign> for Assign {
 }
 
 impl From<KnownRegions> for v1::EdgeRegions {
-    fn from(KnownRegions { names, has_removed }: KnownRegions) -> Self {
-        Self { names, has_removed }
+    fn from(KnownRegions { names, has_removed, global_budgets_since }: KnownRegions) -> Self {
+        Self { names, has_removed, global_budgets_since_us: global_budgets_since }
     }
 }
 
 impl From<v1::EdgeRegions> for KnownRegions {
-    fn from(v1::EdgeRegions { names, has_removed }: v1::EdgeRegions) -> Self {
-        Self { names, has_removed }
+    fn from(v1::EdgeRegions { names, has_removed, global_budgets_since_us }: v1::EdgeRegions) -> Self {
+        Self { names, has_removed, global_budgets_since: global_budgets_since_us }
     }
 }
 

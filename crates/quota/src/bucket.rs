@@ -94,14 +94,29 @@ impl Bucket {
     /// Its share, while regions share limits.
     #[inline]
     pub(crate) fn share(&self) -> Option<&Arc<Share>> {
-        self.share.as_ref().filter(|share| share.leader().is_sharing())
+        self.share.as_ref().filter(|share| share.leader().is_sharing() && share.leader().spans_regions(&self.limit))
+    }
+
+    /// Whether it counts what all regions use, however many there are at present.
+    pub fn spans_regions(&self) -> bool {
+        self.share.as_ref().is_some_and(|share| share.leader().spans_regions(&self.limit))
+    }
+
+    /// Takes over what the ledger has of this budget beyond what its counter stands for: the spend of other regions, and of edges that are gone.
+    pub fn set_spent_elsewhere(&self, period: Period, micro_dollars: u64) {
+        if let Some(share) = &self.share {
+            share.set_in_ledger(period.start, micro_dollars);
+        }
     }
 
     /// How much may be used here at `now` by a key with this policy.
     #[inline]
     pub(crate) fn allowance(&self, now: Micros, policy: StoreDown) -> Allowance {
         match self.share() {
-            None => Allowance { amount: self.limit.amount, floor: None },
+            None => {
+                let elsewhere = self.share.as_ref().map_or(0, |share| share.in_ledger(|| self.period_start(now)));
+                Allowance { amount: self.limit.amount.saturating_sub(elsewhere), floor: None }
+            }
             Some(share) => share.allowance(&self.limit, self.period_start(now), policy),
         }
     }

@@ -18,6 +18,8 @@ pub struct Topology {
     pub regions: u32,
     /// Regions that share global limits; fewer than two share nothing.
     pub sharing: u32,
+    /// Whether there is a control plane, whose leader divides global limits.
+    pub has_leader: bool,
     /// Whether the store is shared by the edges (Redis), or each edge counts by itself.
     pub shared_store: bool,
 }
@@ -58,7 +60,7 @@ fn bound(bucket: &Arc<Bucket>, policy: StoreDown, topology: Topology) -> Bound {
     let mut words = Vec::new();
 
     // Edges that count in memory are given shares of a shared limit. Every other limit each of them counts alone.
-    let counters = if topology.shared_store || is_shared { 1 } else { most };
+    let counters = if topology.shared_store || is_shared || (limit.global && topology.has_leader) { 1 } else { most };
     let store_up = amount.saturating_mul(counters).saturating_mul(regions);
     if is_shared {
         words.push(shared_words(bucket, sharing));
@@ -142,10 +144,10 @@ fn shared_words(bucket: &Bucket, regions: u64) -> String {
             limit.amount.div_ceil(regions)
         ),
         Meter::Budget(_) if limit.is_prepaid() => format!("{rule} A region that is cut off spends its part, then nothing."),
-        Meter::Budget(_) => format!(
-            "{rule} A region that is cut off spends an equal part of the rest, then up to {} more by the key's `on_store_down`.",
-            shown(bucket, limit.amount / POSTPAID_PART / regions)
-        ),
+        Meter::Budget(_) if limit.is_postpaid_budget() => {
+            format!("{rule} A region that is cut off may spend all of the rest, unless the key's `on_store_down` is `closed`.")
+        }
+        Meter::Budget(_) => format!("{rule} A region that is cut off has {}.", limit.amount / regions),
     }
 }
 

@@ -25,6 +25,9 @@ pub struct Limit {
     pub warn_at: Option<u8>,
     /// Shared by all regions through shares and grants; otherwise each region has the whole amount for itself.
     pub global: bool,
+    /// Nobody has set `global`. Such a budget was regional before feature level 8, and stays so for the period in which that began.
+    #[serde(skip)]
+    pub is_global_by_default: bool,
     /// Whether the money was paid before (spend only).
     pub funding: Funding,
     /// Prompt tokens that come from a cache do not count. After a crash they do, because a journal does not have this.
@@ -79,6 +82,7 @@ impl Limit {
             shadow: false,
             warn_at: None,
             global: false,
+            is_global_by_default: false,
             utc_offset_minutes: 0,
             time_zone: None,
             funding: Funding::Postpaid,

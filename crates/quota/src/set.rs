@@ -228,7 +228,10 @@ impl LimitSet {
     pub fn with_shares(mut self, shares: &Shares) -> Self {
         for bucket in self.buckets.iter_mut().filter(|bucket| bucket.limit.global) {
             let user = bucket.limit.per_user.then(|| self.user.counted(&self.subject).into());
-            let name = LimitName { user, ..LimitName::of(&bucket.limit, &self.subject) };
+            let mut name = LimitName { user, ..LimitName::of(&bucket.limit, &self.subject) };
+            if let Some(person) = self.user.person().filter(|_| bucket.limit.of_person) {
+                name.owner = Arc::clone(person);
+            }
             let alone = || Self::of(self.subject.clone(), self.slot.clone(), vec![bucket.clone()], self.on_store_down);
             let share = shares.of(bucket, name, alone);
             *bucket = Arc::new(bucket.with_share(share));

@@ -1,4 +1,4 @@
-//! Global limits (`global: true`) and credits, which count across regions.
+//! Global limits, which count across regions: budgets, credits, and rates with `global: true`.
 //!
 //! One rule divides them all: a region holds what it uses, and an equal part of the spare. The Raft leader applies it, with an [`Allocator`] for each
 //! rate or concurrency limit in use, and a [`BudgetAllocator`] for each budget. Each edge has a [`ShareReporter`], which reports use and applies the

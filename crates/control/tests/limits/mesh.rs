@@ -350,6 +350,19 @@ impl Mesh {
         200
     }
 
+    /// Tells the edges of a region what the ledger has of all others, as `edge/src/spend/quota/start.rs` does.
+    pub(crate) fn restore(&self, region: &str) {
+        let ledger = self.ledger.lock();
+        let elsewhere = ledger.values().flatten().filter(|(name, _)| ***name != *region).map(|(_, spent)| spent).sum();
+        for edge in self.region(region).edges.lock().iter() {
+            let limits = Arc::clone(&edge.limits.lock()[&self.organisations[0]]);
+            for bucket in limits.buckets(limits.select_all()) {
+                bucket.set_spent_elsewhere(bucket.limit.period(Virtual.now(), bucket.limit.dimension.window().unwrap()), elsewhere);
+                bucket.review_share();
+            }
+        }
+    }
+
     /// By the ledger, in micro-dollars.
     pub(crate) fn spent(&self) -> u64 {
         self.ledger.lock().values().flat_map(HashMap::values).sum()

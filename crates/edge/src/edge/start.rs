@@ -251,7 +251,7 @@ fn register_collectors(
 /// Logs where limits are counted, and which proxy is used.
 fn log_environment(shared: &Shared) {
     let limited = || shared.access.keys.load().accounts(&shared.state.load().owners).any(|(_, account)| account.limits.is_some());
-    if !shared.config.quota.is_shared() && (shared.config.control.is_some() || limited()) {
+    if !shared.config.quota.is_shared() && shared.config.control.is_none() && limited() {
         tracing::info!("limits are counted in this edge's memory: another edge lets in as much again, unless they share a `quota.redis`");
     }
     match ProxyVariables::of_process().proxy() {

@@ -159,9 +159,9 @@ impl Counters {
         if shared.config.control.is_some() && state.config.revision == 0 {
             return;
         }
-        // Without Redis, a counter has only this edge's spend while regions share its limit, and needs the region's once they no longer do.
+        // The leader says what others have spent only while limits are shared.
         let regions = (state.owners.shares().known_regions(), state.owners.shares().regions());
-        if regions != self.regions && !shared.config.quota.is_shared() {
+        if regions != self.regions {
             self.regions = regions;
             self.forget();
         }
@@ -185,11 +185,9 @@ impl Counters {
                 restore(gate.store().as_ref(), &due, &spent, now).await;
                 if spent.own.is_new() {
                     earlier_spend.begin_asking(Fallback::OnStoreDown);
-                } else if counts_region {
-                    // The only edge has its control node at hand, which has more after a restore.
-                    earlier_spend.begin_asking(Fallback::OwnTotals);
                 } else {
-                    earlier_spend.set_known();
+                    // Control nodes have more: what other edges have spent, and what came with a restore.
+                    earlier_spend.begin_asking(Fallback::OwnTotals);
                 }
             }
             if spent.region.is_some() && is_everything {

@@ -103,7 +103,7 @@ impl HealthLink {
         let now = Timestamp(shared.clock.micros());
         self.reports.acknowledged(view.acknowledged);
         self.unshared.warn(shared, view.active_edges);
-        shared.spend.quotas.gate().set_live_edges(view.active_edges);
+        shared.set_region_edges(view.active_edges);
         shared.health.affinity.set_edges(view.active_edges);
         shared.health.quality.sampler.set_edges(view.active_edges);
         shared.health.region.apply_view(view, &shared.state.load(), now);

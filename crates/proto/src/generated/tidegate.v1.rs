@@ -1782,6 +1782,9 @@ pub struct ShareReport {
     /// Of a budget: `holding` is the sequence of the part in the cell's store, which binds all of its edges.
     #[prost(bool, tag = "12")]
     pub is_stored: bool,
+    /// Of a postpaid budget: what all other cells have spent, if the edge has just learned that.
+    #[prost(uint64, optional, tag = "13")]
+    pub spent_elsewhere: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ShareAnswers {
@@ -4999,6 +5002,9 @@ pub struct ClusterRecord {
     /// The regions that have had edges, and were not removed since. Sorted.
     #[prost(string, repeated, tag = "6")]
     pub edge_regions: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// When a cluster that had edges reached level 8, in Unix milliseconds. Its budgets are global from their next period on.
+    #[prost(uint64, tag = "7")]
+    pub regional_budgets_until_ms: u64,
 }
 /// An edge of a new region has connected.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -6096,6 +6102,8 @@ pub struct EdgeRegions {
     pub names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(bool, tag = "2")]
     pub has_removed: bool,
+    #[prost(uint64, optional, tag = "3")]
+    pub global_budgets_since_us: ::core::option::Option<u64>,
 }
 /// Where edges reach a control node.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -7200,6 +7208,9 @@ pub struct LastGood {
     /// From level 7 on.
     #[prost(message, optional, tag = "12")]
     pub edge_regions: ::core::option::Option<EdgeRegions>,
+    /// How many edges its region had, from level 8 on.
+    #[prost(uint32, tag = "13")]
+    pub region_edges: u32,
 }
 /// What an edge is about to try. It stays on disk until the edge has served with it for a while: a process that finds it at its start knows
 /// that the one before did not survive.

@@ -97,7 +97,9 @@ impl Gate {
 
     fn funds(&self, bucket: &Bucket, request: &ReserveRequest<'_>, rejection: &Rejection) -> Funds {
         let unspent = rejection.running.saturating_add_signed(rejection.remaining);
-        let unreachable = bucket.share().map_or(Some(0), |share| share.unreachable(bucket.period_start(self.now()), rejection.outside));
+        let unreachable = bucket.share().map_or(Some(0), |share| {
+            share.unreachable(&bucket.limit, request.limits.on_store_down, bucket.period_start(self.now()), rejection.outside)
+        });
         let least = match request.terms.least_cost {
             least @ 1.. if bucket.limit.is_prepaid() => least.min(rejection.needed),
             _ => rejection.needed,

@@ -27,7 +27,7 @@ pub enum Division {
     /// The cells that use it.
     #[default]
     OnDemand,
-    /// The same, but only near its end. Before that, cells spend without parts, and what they have spent is agreed on in a few large steps.
+    /// The same, but only near its end. Before that, cells spend without parts, and nothing is agreed on.
     Optimistic,
     /// Every region, also while it is idle.
     Standing,
@@ -108,13 +108,10 @@ impl BudgetAllocator {
         self.cells.iter().map(|(name, cell)| (name, cell.spend))
     }
 
-    /// Has all that was spent agreed on, for the cells of an optimistic budget whose edges have become silent.
-    pub fn close_silent_cells(&mut self, now: Micros) {
-        let not_granted = self.not_granted();
-        for cell in self.cells.values_mut().filter(|cell| cell.is_silent(now) && self.terms.division == Division::Optimistic) {
-            cell.spend.running = 0;
-            cell.target = cell.spent();
-            cell.asked = cell.asked.max(cell.spent().min(cell.granted + not_granted));
+    /// Continues from what an earlier allocator of this leader knew, whose edges had all become silent.
+    pub fn resume(&mut self, cells: &[(Arc<str>, CellSpend)]) {
+        for (name, spend) in cells {
+            self.cells.entry(Arc::clone(name)).or_default().spend = CellSpend { running: 0, ..*spend };
         }
     }
 
@@ -123,13 +120,33 @@ impl BudgetAllocator {
         self.sequence = self.sequence.max(report.holding);
         let allowance = self.without_grant(member.cell, report.spent);
         let cell = self.cells.entry(Arc::clone(member.cell)).or_default();
+        let known = (!cell.has_reported).then(|| cell.settled());
         cell.hear(member.edge, report, &mut self.sequence, now);
         cell.without_grant = [cell.without_grant[1].max(allowance[0]), allowance[1]];
+        let newly_explained = known.map_or(0, |known| cell.settled().saturating_sub(known));
+        if self.terms.division == Division::Optimistic {
+            self.count_gone(member.cell, report.spent_elsewhere, newly_explained);
+        }
         if !is_region(member.cell) {
             self.apply_ledger();
         }
         self.divide(now);
         self.response(member.cell, report.id, now)
+    }
+
+    /// Counts what was spent elsewhere and by no known cell: at edges that are gone, or in a region that is lost or has another name now.
+    fn count_gone(&mut self, reporter: &str, spent_elsewhere: Option<u64>, newly_explained: u64) {
+        let others = self.cells.iter().filter(|(name, _)| ***name != *reporter && ***name != *GONE);
+        let explained: u64 = others.map(|(_, cell)| cell.settled()).sum();
+        let counted = match spent_elsewhere {
+            Some(elsewhere) => elsewhere.saturating_sub(explained),
+            None => self.cells.get(GONE).map_or(0, |gone| gone.spend.counted).saturating_sub(newly_explained),
+        };
+        if counted == 0 {
+            self.cells.remove(GONE);
+        } else {
+            self.cells.entry(GONE.into()).or_default().spend = CellSpend { counted, running: 0 };
+        }
     }
 
     fn response(&self, name: &str, report: u64, now: Micros) -> Assign {
@@ -218,6 +235,9 @@ impl BudgetAllocator {
         self.terms.amount.saturating_sub(self.cells.values().map(|cell| cell.granted.max(cell.asked)).sum())
     }
 }
+
+/// The cell that stands for those which no edge reports any more. No region or edge has an empty name.
+const GONE: &str = "/";
 
 fn is_region(cell: &str) -> bool {
     !cell.contains('/')

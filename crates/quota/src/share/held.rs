@@ -12,7 +12,6 @@ use super::Shared;
 use super::link::{LeaderLink, SILENT};
 use super::name::LimitName;
 use super::totals::BudgetTotal;
-use crate::bucket::POSTPAID_PART;
 use crate::clock::{Clock, Micros, SystemClock, monotonic};
 use crate::limit::{Dimension, Limit, StoreDown};
 use crate::period::Period;
@@ -25,6 +24,11 @@ pub struct Share {
     name: LimitName,
     leader: Arc<LeaderLink>,
     response: Mutex<Response>,
+    /// The start of a period, and what the ledger has of it beyond this cell's counter. Most budgets have nothing, which `has_in_ledger` says.
+    in_ledger: Mutex<(Micros, u64)>,
+    has_in_ledger: AtomicBool,
+    /// For the next report: what other cells have spent, and until when that is recent, by [`monotonic`].
+    to_tell: Mutex<Option<(u64, Micros)>>,
     /// Since the last report: the units that were asked for, the most that one request has asked for, and the most that one was rejected with.
     asked: AtomicU64,
     largest: AtomicU64,
@@ -98,6 +102,9 @@ impl Share {
             name,
             leader,
             response: Mutex::default(),
+            in_ledger: Mutex::default(),
+            has_in_ledger: AtomicBool::new(false),
+            to_tell: Mutex::default(),
             asked: AtomicU64::new(0),
             largest: AtomicU64::new(0),
             rejected: AtomicU64::new(0),
@@ -135,6 +142,28 @@ impl Share {
         *self.response.lock() = response;
     }
 
+    /// See [`crate::Bucket::set_spent_elsewhere`].
+    pub(crate) fn set_in_ledger(&self, period_start: Micros, elsewhere: u64) {
+        *self.in_ledger.lock() = (period_start, elsewhere);
+        self.has_in_ledger.store(elsewhere > 0, Ordering::Relaxed);
+        *self.to_tell.lock() = Some((elsewhere, monotonic() + RECENT));
+    }
+
+    #[inline]
+    pub(crate) fn in_ledger(&self, period_start: impl FnOnce() -> Micros) -> u64 {
+        if !self.has_in_ledger.load(Ordering::Relaxed) {
+            return 0;
+        }
+        let (start, elsewhere) = *self.in_ledger.lock();
+        if start == period_start() { elsewhere } else { 0 }
+    }
+
+    /// See [`crate::ShareReport::spent_elsewhere`]. An old figure would make the leader forget what was spent since.
+    pub(super) fn take_to_tell(&self, period_start: Micros) -> Option<u64> {
+        let (elsewhere, until) = self.to_tell.lock().take()?;
+        (monotonic() < until && self.in_ledger.lock().0 == period_start).then_some(elsewhere)
+    }
+
     /// What may be used of `limit` now by a key with this policy.
     pub(crate) fn allowance(&self, limit: &Limit, period_start: Micros, policy: StoreDown) -> Allowance {
         let now = monotonic();
@@ -143,9 +172,9 @@ impl Share {
             Shared::Rate => Allowance { amount: self.of_rate(limit, &response, policy, now).min(limit.amount), floor: None },
             Shared::Budget => {
                 let total = self.total(limit, period_start);
-                let elsewhere = total.map(|(total, _)| total.elsewhere.counted.saturating_sub(total.elsewhere.running));
-                let amount = limit.amount.saturating_sub(elsewhere.unwrap_or(response.spent_elsewhere));
-                Allowance { amount, floor: Some(self.floor(limit, total, policy, now)) }
+                let by_leader = total.map_or(response.spent_elsewhere, |(total, _)| total.elsewhere.settled());
+                let amount = limit.amount.saturating_sub(by_leader.max(self.in_ledger(|| period_start)));
+                Allowance { amount, floor: Some(self.floor(limit, &response, total, policy, now)) }
             }
         }
     }
@@ -164,14 +193,20 @@ impl Share {
     }
 
     /// See [`Allowance::floor`].
-    fn floor(&self, limit: &Limit, total: Option<(BudgetTotal, u64)>, policy: StoreDown, now: Micros) -> u64 {
+    fn floor(&self, limit: &Limit, response: &Response, total: Option<(BudgetTotal, u64)>, policy: StoreDown, now: Micros) -> u64 {
+        let without_grant = total.map_or(0, |(total, cells)| total.without_grant(limit.amount, cells));
+        if prefers_serving(limit, policy) {
+            return match response.at {
+                _ if self.leader.is_silent(now) => limit.amount,
+                Some(at) if now < at + SILENT && response.is_provisional => limit.amount,
+                Some(at) if now < at + SILENT && response.unreachable > 0 => without_grant.max(response.amount) + response.unreachable,
+                _ => without_grant,
+            };
+        }
         match policy {
-            _ if !self.leader.is_away(now) => total.map_or(0, |(total, cells)| total.without_grant(limit.amount, cells)),
+            _ if !self.leader.is_away(now) => without_grant,
             StoreDown::Open => limit.amount,
-            StoreDown::Local if !limit.is_prepaid() => {
-                let equal = total.map_or(limit.amount / self.leader.parts(), |(total, cells)| total.with_part_of_rest(limit.amount, cells));
-                equal.saturating_add(limit.amount / POSTPAID_PART / self.leader.regions())
-            }
+            StoreDown::Local if !limit.is_prepaid() => limit.amount / self.leader.parts(),
             StoreDown::Local | StoreDown::Closed => 0,
         }
     }
@@ -195,9 +230,15 @@ impl Share {
         self.leader.totals.read().get(name)
     }
 
-    /// Whether the leader has heard of this cell's spend in the period that was last asked about.
-    pub(super) fn has_spent(&self) -> bool {
-        self.dated_name.lock().as_ref().and_then(|(_, name)| self.leader.totals.read().get(name)).is_some_and(|(total, _)| total.own > 0)
+    /// A new leader knows only what was agreed on. This has it told what the last one knew, also of cells that were lost with it.
+    pub(super) fn remind_leader(self: &Arc<Self>) {
+        let Some((period_start, name)) = self.dated_name.lock().clone() else { return };
+        let Some((total, _)) = self.leader.totals.read().get(&name) else { return };
+        let elsewhere = total.elsewhere.settled().max(self.in_ledger(|| period_start));
+        if total.own > 0 || elsewhere > 0 {
+            self.set_in_ledger(period_start, elsewhere);
+            self.request_report();
+        }
     }
 
     /// Whether the share of a rate may grow with the leader's next response, or with its silence. A region with nothing always waits, because what
@@ -213,11 +254,15 @@ impl Share {
     }
 
     /// How much of a budget this region cannot get now; `None` while the leader has yet to say. `outside` is all that is beyond its part.
-    pub(crate) fn unreachable(&self, period_start: Micros, outside: u64) -> Option<u64> {
+    pub(crate) fn unreachable(&self, limit: &Limit, policy: StoreDown, period_start: Micros, outside: u64) -> Option<u64> {
+        let response = self.fresh_response(period_start);
+        if prefers_serving(limit, policy) {
+            return (response.is_some() || self.leader.is_silent(monotonic())).then_some(0);
+        }
         if self.leader.is_away(monotonic()) {
             return Some(outside);
         }
-        self.fresh_response(period_start).map(|response| if response.is_provisional { outside } else { response.unreachable.min(outside) })
+        response.map(|response| if response.is_provisional { outside } else { response.unreachable.min(outside) })
     }
 
     /// Waits a moment for the leader to say what other regions have spent, unless it has done so lately.
@@ -292,7 +337,10 @@ impl Share {
         if limit.is_prepaid() {
             return is_of_region && self.leader.has_standing_parts() && stored.part.basis != self.leader.basis(limit.amount);
         }
-        self.total(limit, period.start).is_some_and(|(total, _)| stored.spend.counted > total.own)
+        let Some((total, _)) = self.total(limit, period.start) else { return false };
+        let told = self.to_tell.lock().map(|(elsewhere, _)| elsewhere);
+        let differs = |told: u64| told > total.elsewhere.counted || told + limit.amount / NOTABLE_PART < total.elsewhere.settled();
+        stored.spend.counted > total.own || told.is_some_and(differs)
     }
 
     pub(super) fn was_asked(&self) -> bool {
@@ -376,5 +424,14 @@ impl Drop for Waiting {
     }
 }
 
+/// Whether a budget is spent here although cells that cannot be reached may spend the same. It is paid afterwards, so an excess costs less than an outage.
+fn prefers_serving(limit: &Limit, policy: StoreDown) -> bool {
+    limit.is_postpaid_budget() && policy != StoreDown::Closed
+}
+
+/// Longer than it takes to review every budget of a large company.
+const RECENT: Micros = 60_000_000;
+/// The ledger is always some seconds behind the leader. It has to lack a hundredth of the budget before the leader is told.
+const NOTABLE_PART: u64 = 100;
 const REFRESH_TIMEOUT: Micros = 1_000_000;
 const REFRESH_POLL: Duration = Duration::from_millis(20);

@@ -10,7 +10,8 @@ use super::allocator::SHARE_LEASE;
 use super::held::Share;
 use super::regions::SharingRegions;
 use super::totals::{KnownTotals, TotalsPage};
-use crate::clock::{Micros, monotonic};
+use crate::clock::{Clock, Micros, SystemClock, monotonic};
+use crate::limit::{Limit, Window};
 
 /// An edge's view of the leader.
 #[derive(Debug, Default)]
@@ -22,6 +23,10 @@ pub struct LeaderLink {
     /// A hash of the regions.
     basis: AtomicU32,
     has_standing_parts: AtomicBool,
+    /// Each region has every limit in full.
+    is_regional: AtomicBool,
+    /// See [`crate::KnownRegions::global_budgets_since`].
+    global_budgets_since: AtomicU64,
     /// When the leader last responded, by [`monotonic`]; 0 before it ever did.
     heard: AtomicU64,
     /// When limits began to be shared. No response was due before that.
@@ -55,6 +60,25 @@ impl LeaderLink {
         self.regions.store(regions.names.len() as u64, Ordering::Relaxed);
         self.changed.notify_waiters();
         self.need();
+    }
+
+    pub(super) fn set_policy(&self, is_regional: bool, global_budgets_since: Option<Micros>) {
+        self.is_regional.store(is_regional, Ordering::Relaxed);
+        self.global_budgets_since.store(global_budgets_since.unwrap_or(NOT_YET), Ordering::Relaxed);
+    }
+
+    /// Whether a global limit counts what all regions use at present. No budget shrinks within a period, and a lifetime budget has no next one.
+    #[inline]
+    pub(crate) fn spans_regions(&self, limit: &Limit) -> bool {
+        if self.is_regional.load(Ordering::Relaxed) {
+            return false;
+        }
+        let window = limit.dimension.window().filter(|window| limit.is_global_by_default && *window != Window::Total);
+        match (window, self.global_budgets_since.load(Ordering::Relaxed)) {
+            (None, _) | (_, 0) => true,
+            (Some(_), NOT_YET) => false,
+            (Some(window), since) => limit.period(since, window).end <= SystemClock.now(),
+        }
     }
 
     /// How many regions share limits; at least one.
@@ -123,14 +147,39 @@ impl LeaderLink {
         self.totals.read().to_page()
     }
 
-    /// Takes a page of the leader's, or what [`LeaderLink::totals_to_save`] has returned. Returns whether it is the first of another leader.
-    pub fn take_totals(&self, page: TotalsPage) -> bool {
+    /// Takes a page of the leader's, or what [`LeaderLink::totals_to_save`] has returned.
+    pub fn take_totals(&self, page: TotalsPage) {
         let mut totals = self.totals.write();
-        let is_new_leader = totals.take(page);
+        totals.take(page);
         self.cells.store(totals.cells(), Ordering::Relaxed);
-        is_new_leader
     }
 }
 
+const NOT_YET: Micros = Micros::MAX;
 /// An edge asks every second.
 pub(super) const SILENT: Micros = 3_000_000;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::limit::{Dimension, Scope};
+
+    #[test]
+    fn a_budget_that_was_regional_is_shared_from_its_next_period_on() {
+        let now = SystemClock.now();
+        let last_month = now - 32 * 86_400_000_000;
+        for (since, window, is_global_by_default, expected) in [
+            (Some(0), Window::Month, true, true),
+            (None, Window::Month, true, false),
+            (Some(now), Window::Month, true, false),
+            (Some(last_month), Window::Month, true, true),
+            (None, Window::Month, false, true),
+            (None, Window::Total, true, true),
+        ] {
+            let leader = LeaderLink::default();
+            leader.set_policy(false, since);
+            let limit = Limit { global: true, is_global_by_default, ..Limit::new(Scope::Key, Dimension::Spend(window), 1) };
+            assert_eq!(leader.spans_regions(&limit), expected, "{since:?} {window:?} {is_global_by_default}");
+        }
+    }
+}

@@ -29,6 +29,8 @@ pub struct ShareReport {
     pub used: Option<u64>,
     /// `holding` is that of the cell's store, which binds all of its edges.
     pub is_stored: bool,
+    /// What all other cells have spent of a postpaid budget, if the edge has just learned that from the ledger or has it from an earlier leader.
+    pub spent_elsewhere: Option<u64>,
 }
 
 /// The leader's response.

@@ -1,5 +1,7 @@
 //! Which regions share global limits. Edges and the leader decide it alike.
 
+use crate::clock::Micros;
+
 /// What the control plane has learned of its regions.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct KnownRegions {
@@ -7,6 +9,8 @@ pub struct KnownRegions {
     pub names: Vec<String>,
     /// An operator has removed a region. What that has spent still counts, which only the leader knows.
     pub has_removed: bool,
+    /// Since when budgets are global by default: 0 in a cluster that has never had regional ones, and `None` below feature level 8.
+    pub global_budgets_since: Option<Micros>,
 }
 
 /// The regions that share global limits.
@@ -64,7 +68,7 @@ mod tests {
             ("", Some("eu"), true, "eu"),
             ("eu", Some("eu"), true, "eu"),
         ] {
-            let known = known.map(|known| KnownRegions { names: names(known), has_removed });
+            let known = known.map(|known| KnownRegions { names: names(known), has_removed, ..KnownRegions::default() });
             assert_eq!(SharingRegions::of(&names(configured), known.as_ref(), ["eu"]).names, names(expected), "{configured}, {known:?}");
         }
     }

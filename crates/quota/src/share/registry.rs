@@ -34,6 +34,8 @@ struct Regions {
     own: String,
     configured: Vec<String>,
     known: Option<KnownRegions>,
+    /// This edge counts in its memory, and is not the only one of its region.
+    has_peers: bool,
     sharing: SharingRegions,
 }
 
@@ -55,6 +57,16 @@ impl Shares {
         is_news
     }
 
+    /// Says whether other edges of the region count apart from this one, because there is no Redis. They share limits as regions do.
+    /// Returns whether that is news.
+    pub fn set_has_peers(&self, has_peers: bool) -> bool {
+        let is_news = self.regions.lock().has_peers != has_peers;
+        if is_news {
+            self.change_regions(|regions| regions.has_peers = has_peers);
+        }
+        is_news
+    }
+
     /// What [`Shares::learn`] was told last.
     pub fn known_regions(&self) -> Option<KnownRegions> {
         self.regions.lock().known.clone()
@@ -68,7 +80,13 @@ impl Shares {
     fn change_regions(&self, change: impl FnOnce(&mut Regions)) {
         let mut regions = self.regions.lock();
         change(&mut regions);
-        let sharing = SharingRegions::of(&regions.configured, regions.known.as_ref(), [regions.own.as_str()]);
+        let mut sharing = SharingRegions::of(&regions.configured, regions.known.as_ref(), [regions.own.as_str()]);
+        // Only a stored configuration can have one name. It has always meant that nothing is shared.
+        let is_regional = regions.configured.len() == 1 && !sharing.is_sharing();
+        if regions.has_peers && !is_regional && !sharing.is_sharing() {
+            sharing.names.push(regions.own.clone());
+        }
+        self.leader.set_policy(is_regional, regions.known.as_ref().map_or(Some(0), |known| known.global_budgets_since));
         if sharing != regions.sharing {
             self.leader.set_regions(&sharing);
             regions.sharing = sharing;

@@ -164,10 +164,12 @@ impl ShareReporter {
     pub fn take_totals(&self, page: TotalsPage) {
         let leader = self.shares.leader();
         let has_news = !page.totals.is_empty();
-        if leader.take_totals(page) {
-            // A new leader knows only what was agreed on.
-            self.shares.all().iter().filter(|share| share.has_spent()).for_each(Share::request_report);
+        if leader.totals.read().is_of_new_leader(&page) {
+            for share in self.shares.all() {
+                share.remind_leader();
+            }
         }
+        leader.take_totals(page);
         if has_news {
             leader.changed.notify_waiters();
         }

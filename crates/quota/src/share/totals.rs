@@ -67,14 +67,18 @@ pub(super) struct KnownTotals {
     by_name: HashMap<Arc<str>, BudgetTotal, foldhash::fast::RandomState>,
 }
 
+impl CellSpend {
+    /// What ended requests have cost.
+    pub(super) fn settled(self) -> u64 {
+        self.counted.saturating_sub(self.running)
+    }
+}
+
 impl BudgetTotal {
     /// Up to which total the cell may spend of `amount` without a grant.
     pub(super) fn without_grant(&self, amount: u64, cells: u64) -> u64 {
-        self.with_part_of_rest(amount - amount / LAST_PART, cells)
-    }
-
-    pub(super) fn with_part_of_rest(&self, amount: u64, cells: u64) -> u64 {
-        self.own + amount.saturating_sub(self.own).saturating_sub(self.elsewhere.counted) / cells.max(1)
+        let unallocated = amount - amount / LAST_PART;
+        self.own + unallocated.saturating_sub(self.own).saturating_sub(self.elsewhere.counted) / cells.max(1)
     }
 }
 
@@ -96,6 +100,11 @@ impl TotalsLog {
         self.last += 1;
         self.positions.insert(Arc::clone(&name), self.last);
         self.entries.insert(self.last, Entry { name, period_end_ms, cells });
+    }
+
+    /// What each cell was last noted to have spent of a budget.
+    pub fn get(&self, name: &str) -> &[(Arc<str>, CellSpend)] {
+        self.positions.get(name).and_then(|position| self.entries.get(position)).map_or(&[], |entry| &entry.cells)
     }
 
     /// What an edge of `cell` lacks. It gets everything if its position is of another leader's log.
@@ -134,17 +143,21 @@ pub(super) fn total_for<'a>(cell: &str, cells: impl Iterator<Item = (&'a str, Ce
 }
 
 impl KnownTotals {
-    /// Takes the page that follows. Returns whether it is the first of another leader.
-    pub(super) fn take(&mut self, page: TotalsPage) -> bool {
+    /// Whether this page follows, and is the first of another leader.
+    pub(super) fn is_of_new_leader(&self, page: &TotalsPage) -> bool {
+        page.after == self.cursor && page.after >> TERM_SHIFT != page.cursor >> TERM_SHIFT
+    }
+
+    /// Takes the page that follows.
+    pub(super) fn take(&mut self, page: TotalsPage) {
         if page.after != self.cursor {
-            return false;
+            return;
         }
         self.cursor = page.cursor;
         self.by_name.extend(page.totals);
         if page.is_last {
             self.cells = page.cells;
         }
-        page.after >> TERM_SHIFT != page.cursor >> TERM_SHIFT
     }
 
     /// With the number of cells. Nothing is spent of a budget that a complete copy lacks.
@@ -199,7 +212,9 @@ mod tests {
 
         let mut next = TotalsLog::new(2);
         next.set("0", 9, spent(&[("us", 95)]));
-        assert!(known.take(next.page(known.cursor, "eu", 2)));
+        let page = next.page(known.cursor, "eu", 2);
+        assert!(known.is_of_new_leader(&page));
+        known.take(page);
         assert_eq!(usable(&known, "0"), Some(0));
     }
 }

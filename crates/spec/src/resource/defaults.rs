@@ -46,7 +46,7 @@ pub struct Defaults {
     // OpenRouter's documented time. A shorter one would give up caches that still live.
     #[default(Duration::from_secs(600))]
     pub sticky_for: Duration,
-    /// Regions that share `global` limits and credits. Default: all regions that have edges. With only one name, each region gets the full amount.
+    /// Two or more regions that share budgets, credits and `global` rates. Default: all regions that have edges.
     pub quota_regions: Vec<String>,
     /// Your own values of `data_region`, each with the regions and built-in jurisdictions within it: `{dach: [eu-central-1, ch]}`.
     #[serde(with = "As::<Named<Vec<String>>>")]
@@ -90,6 +90,10 @@ impl Validator<'_> {
         }
         if raw.max_key_lifetime.is_some_and(|lifetime| lifetime < Duration::from_secs(1)) {
             self.error(place.get("max_key_lifetime"), "every new key would be expired", "write a time such as `90d`, or leave it out");
+        }
+        if raw.quota_regions.len() == 1 {
+            let help = "leave it out, and write `global: false` on the budgets that each region is to have in full";
+            self.fault(place.get("quota_regions"), "with only one name, every region gets all budgets and credits in full", help);
         }
         let mut seen = HashSet::new();
         for (index, region) in raw.quota_regions.iter().enumerate() {

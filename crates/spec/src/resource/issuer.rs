@@ -335,10 +335,10 @@ impl Validator<'_> {
     }
 
     fn mapping(&mut self, raw: &ClaimMapping, names: &Names, place: Place<'_>) -> ClaimMapping {
-        // The leader finds a global limit by its owner, and the holder of a token is no resource.
-        if let Some(index) = raw.policy.limits.iter().position(|limit| limit.global) {
-            let help = "put it on the workspace, with `per_user: true`";
-            self.error(place.get("policy").get("limits").item(index).get("global"), "a limit of a mapping cannot be global", help);
+        // The leader finds a global rate by its owner, and the holder of a token is no resource.
+        if let Some(index) = raw.policy.limits.iter().position(|limit| limit.global && !limit.is_global_by_default) {
+            let help = "a budget is global without it; put a global rate on the workspace, with `per_user: true`";
+            self.error(place.get("policy").get("limits").item(index).get("global"), "a limit of a mapping cannot set `global: true`", help);
         }
         ClaimMapping { policy: self.key_policy(raw.policy.clone(), Some(names), place.get("policy")), ..raw.clone() }
     }

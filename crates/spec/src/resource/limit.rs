@@ -67,8 +67,8 @@ pub(super) struct WrittenLimit {
     shadow: bool,
     /// Usage percentage from which warnings appear in logs and metrics. A budget then sends an alert.
     warn_at: Option<u8>,
-    /// Share the limit across all regions of a mesh. Otherwise each region gets the full amount.
-    global: bool,
+    /// Share the limit across all regions of a mesh. Otherwise each region gets the full amount. Default: `true` for US dollars, else `false`.
+    global: Option<bool>,
     /// The time zone in which a budget's days begin, such as `Europe/Berlin`. It follows summer time. Default: UTC.
     time_zone: Option<String>,
     /// A fixed offset in place of `time_zone`, in minutes east of UTC.
@@ -106,7 +106,8 @@ impl Convert<Limit> for WrittenLimit {
             burst: self.burst,
             shadow: self.shadow,
             warn_at: self.warn_at,
-            global: self.global,
+            global: self.global.unwrap_or(dimension.is_spend()),
+            is_global_by_default: self.global.is_none() && dimension.is_spend(),
             utc_offset_minutes: self.utc_offset_minutes,
             ..Limit::new(Scope::Key, dimension, amount)
         })

@@ -34,14 +34,15 @@ class Company:
         url = self.vendor.url
         self.daily = {"per_user": True, "utc_offset_minutes": offset_for_midnight_in(720)}
         self.limits = {
-            f"{reach}-{dollars}": self.daily | {"spend_per_day": dollars, "global": reach != "regional", "max_grant": 100}
+            f"{reach}-{dollars}": self.daily | {"spend_per_day": dollars, "max_grant": 100} | ({"global": False} if reach == "regional" else {})
             for reach in ("regional", "global", "changing")
             for dollars in (1, 5, 30)
         }
         mappings = [{"claims": {"groups": team}, "workspace": team} for team in self.limits]
+        mappings.append({"claims": {"groups": "guests"}, "policy": {"limits": [{"spend_per_week": 1}]}})
         self.config = {
             "catalog": "shipped",
-            "defaults": {"quota_regions": ["eu", "us"], "rules": {"alerts": ["chat"]}},
+            "defaults": {"rules": {"alerts": ["chat"]}},
             "providers": {
                 "openai": {"base_url": f"{url}/v1", "credentials": ["none"]},
                 "anthropic": {"base_url": url, "credentials": ["none"]},
@@ -230,7 +231,16 @@ def test_a_global_budget_neither_waits_for_the_leader_nor_fills_its_log(company)
     added = counts() - before
     print(f"100 turns for ${person.billed():.2f}: {added}")
     assert added["waits"] == 0
-    assert added["entries"] <= 10
+    assert added["entries"] == 0
+
+
+def test_the_budget_of_a_mapping_is_one_amount_in_all_regions(company):
+    person = Person(company.vendor, company.regions, "guest", company.vendor.token("guest", "guests"), 1)
+    agent = Agent(person, context=100)
+    assert {agent.ask(output=4_000) for _ in range(5)} == {200}
+    person.await_count(edge="us-1")
+    agent.work_until_402(("us-1",))
+    assert person.billed() < 1.1
 
 
 def test_a_grant_and_a_raised_limit_work_at_once_and_a_renamed_issuer_refills_nothing(company):
@@ -299,7 +309,6 @@ if is_whole:
             wait_until("midnight", lambda: time.time() < midnight, 130)
             person.name += " on the next day"
             agent = Agent(person)
-            assert 503 in (agent.ask(output=2_000) for _ in range(100))
-            # Its half of the budget and of the allowance.
-            assert 2.4 <= person.billed() <= 2.7
-        wait_until("recovery", lambda: agent.ask() != 200)
+            agent.work_until_402()
+            assert 5 <= person.billed() <= 5.15
+        assert agent.ask() == 402

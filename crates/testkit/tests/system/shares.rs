@@ -281,7 +281,7 @@ async fn a_thousand_requests_at_once_in_two_regions_spend_no_more_than_the_credi
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn without_the_leader_a_region_spends_its_part_of_the_rest_and_of_the_allowance() {
+async fn without_the_leader_a_region_spends_all_of_the_rest_and_no_more() {
     const BUDGET: f64 = 20.0;
     let mut world = World::new(1, Body { global_spend_total: Some(BUDGET), ..Body::default() }, "10000").await;
     let client = world.clients().remove(0).1;
@@ -291,29 +291,19 @@ async fn without_the_leader_a_region_spends_its_part_of_the_rest_and_of_the_allo
     assert_eq!(first.status, 200, "{}", first.text());
     let mut spent = first.json()["usage"]["cost"].as_f64().expect("a cost");
     world.following.node.kill().await;
-    let part = BUDGET / 2.0 + BUDGET / 40.0;
-    let mut served = 0;
-    let mut rejected = 0;
-    // Unavailable at first, as home may be back any moment; then by the policy until its part is used up as well.
-    let deadline = Instant::now() + Duration::from_secs(60);
-    while rejected < 40 && Instant::now() < deadline {
+    let mut last = 0.0;
+    loop {
         let response = client.post(CHAT, &request).await;
-        let away = world.shown("eu").await["limits"][0]["home_away"] == true;
-        match response.status {
-            200 => {
-                served += 1;
-                spent += response.json()["usage"]["cost"].as_f64().expect("a cost");
-            }
-            503 if away => rejected += 1,
-            503 => tokio::time::sleep(Duration::from_millis(200)).await,
-            other => panic!("status {other}: {}", response.text()),
+        if response.status == 402 {
+            break;
         }
+        assert_eq!(response.status, 200, "{}", response.text());
+        last = response.json()["usage"]["cost"].as_f64().expect("a cost");
+        spent += last;
+        assert!(spent < BUDGET + last, "${spent:.2} of ${BUDGET}");
     }
-    println!("without the leader {served} more were served, ${spent:.2} spent in all");
-    // The first request may have been reported.
-    assert!(spent > part - 0.5 && spent <= part + 0.1, "${spent:.2} of ${part:.2}");
-    assert_eq!(rejected, 40, "then nothing is spent");
-    // Its Redis knew of that. Without it as well the region has its part once more.
+    assert!(spent > BUDGET - last, "${spent:.2} of ${BUDGET}");
+    // Its Redis knew of that. Without it as well, the region has its part of the allowance.
     world.redis[0].kill();
     let mut again = 0.0;
     let mut rejected = 0;

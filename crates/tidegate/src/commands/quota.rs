@@ -36,6 +36,7 @@ pub(super) fn explain(args: &QuotaExplainArgs, output: &mut Output) -> anyhow::R
     let sharing = count(&config.mesh.defaults.quota_regions).or(args.regions).or_else(|| count(&now.as_ref()?.regions)).unwrap_or(1);
     let edges = args.edges.unwrap_or_else(|| now.as_ref().map_or(1, |now| now.edges.max(1)));
     let topology = Topology {
+        has_leader: config.edge.control.is_some() || sharing > 1,
         known_edges: edges,
         most_edges: args.max_edges.unwrap_or(edges),
         regions: args.regions.unwrap_or(sharing).max(1),
@@ -194,7 +195,7 @@ fn title(bound: &Bound) -> String {
     if limit.dimension.is_spend() && limit.funding == Funding::Prepaid {
         title.push_str(" · prepaid");
     }
-    if limit.global {
+    if limit.global && !limit.is_global_by_default {
         title.push_str(" · global");
     }
     if limit.shadow {

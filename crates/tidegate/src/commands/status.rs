@@ -116,7 +116,7 @@ fn lines(edge: &EdgeStatus) -> Vec<String> {
     if edge.counters.store != "redis" && edge.counters.edges > 1 {
         let edges = edge.counters.edges;
         lines.push(format!(
-            "  {edges} edges of this region count in memory: each allows the full limits, unless they share a `quota.redis`"
+            "  {edges} edges of this region count in memory: each allows the full limits that are not global, unless they share a `quota.redis`"
         ));
     }
     lines.extend(edge.rejections.iter().map(|rejection| {

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use tidegate_proto::FeatureLevel;
 use tidegate_proto::v1::{ClusterIdentity, ClusterRecord, EditCluster, FormerMember, MemberMeta, RemovedRegion};
 use tidegate_quota::KnownRegions;
 
@@ -16,7 +17,11 @@ impl State {
 
     /// The regions that have edges.
     pub fn known_regions(&self) -> KnownRegions {
-        KnownRegions { names: self.cluster.edge_regions.clone(), has_removed: !self.cluster.removed_regions.is_empty() }
+        KnownRegions {
+            names: self.cluster.edge_regions.clone(),
+            has_removed: !self.cluster.removed_regions.is_empty(),
+            global_budgets_since: (self.feature_level >= FeatureLevel::V8).then_some(self.cluster.regional_budgets_until_ms * 1_000),
+        }
     }
 
     /// Whether `cluster` is a predecessor. Backups and edges from before clusters had UIDs have 0, so their ID alone decides.
@@ -52,6 +57,13 @@ pub(super) fn edit(draft: &mut Draft<'_>, EditCluster { discarded, removed_regio
     }
     if *backed_up {
         record.last_backup_ms = draft.now_ms;
+    }
+}
+
+/// Budgets become global by default. In a single region that changes no amount, so it needs no new period.
+pub(super) fn end_regional_budgets(draft: &mut Draft<'_>) {
+    if !draft.state.cluster.edge_regions.is_empty() {
+        Arc::make_mut(&mut draft.state.cluster).regional_budgets_until_ms = draft.now_ms;
     }
 }
 

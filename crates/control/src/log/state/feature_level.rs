@@ -46,6 +46,7 @@ pub(super) fn set(draft: &mut Draft<'_>, set: &SetFeatureLevel) -> Result<(), Re
     if level >= FeatureLevel::V8 && draft.state.feature_level < FeatureLevel::V8 {
         draft.state.record_key = set.record_key.clone();
         people::confirm_all(draft);
+        super::cluster::end_regional_budgets(draft);
         owners::update_all_keys(draft);
         final_records::record_audited_revocations(draft);
     }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
+use tidegate_identity::PersonId;
 use tidegate_proto::v1::{Assign, Grant, GrantBatch, ShareReport, ShareReports};
 use tidegate_proto::{Kind, limit_name, limit_ref};
 use tidegate_quota::{
@@ -129,9 +130,8 @@ impl ShareTable {
         let mut response = Assign::default();
         for wire in reports.reports.iter().take(MOST_REPORTS) {
             let name = wire.limit.as_ref().and_then(|limit| limit_name(limit).ok());
-            let known = name.and_then(|name| Some((self.limit(state, &name)?, name)));
-            let Some((limit, name)) = known.filter(|(limit, name)| name.period.is_none_or(|period| is_current(&period, limit, unix_us)))
-            else {
+            let known = name.and_then(|name| Some((self.current_limit(state, &name, wire.whole, unix_us)?, name)));
+            let Some((limit, name)) = known else {
                 response.unknown.push(wire.id);
                 continue;
             };
@@ -183,7 +183,11 @@ impl ShareTable {
             self.budgets.remove(&key);
             let spent = if terms.division == Division::Standing { ledger.get(&name.owner)?.clone() } else { Vec::new() };
             let granted = state.grants().of(&key).map(|(cell, total)| (cell.into(), total));
-            let budget = Budget { allocator: BudgetAllocator::new(terms.clone(), granted, spent, self.sequence), name, amount: most };
+            let mut allocator = BudgetAllocator::new(terms.clone(), granted, spent, self.sequence);
+            if terms.division == Division::Optimistic {
+                allocator.resume(self.totals.get(&key));
+            }
+            let budget = Budget { allocator, name, amount: most };
             self.budgets.extend((self.budgets.len() < MOST_LIMITS).then(|| (Arc::clone(&key), budget)));
         }
         let budget = self.budgets.get_mut(&key)?;
@@ -263,6 +267,18 @@ impl ShareTable {
         shown
     }
 
+    /// The limit that a report is about, if its period is not long over or yet to come. `whole` is its amount as the edge knows it.
+    fn current_limit(&mut self, state: &State, name: &LimitName, whole: u64, unix_us: u64) -> Option<Limit> {
+        if name.period.is_some_and(|period| !is_near(&period, unix_us)) {
+            return None;
+        }
+        // The budget of a sign-in mapping belongs to a person. Only the edges know which mapping that is.
+        if name.scope == Scope::Key && name.dimension.is_spend() && name.owner.starts_with(PersonId::USAGE_PREFIX) {
+            return Some(Limit::new(name.scope, name.dimension, whole));
+        }
+        self.limit(state, name).filter(|limit| name.period.is_none_or(|period| period == limit.period(period.start, period.window)))
+    }
+
     /// The declaration that a name means.
     fn limit(&mut self, state: &State, name: &LimitName) -> Option<Limit> {
         let kind = match name.scope {
@@ -301,11 +317,7 @@ impl ShareTable {
         self.rates.retain(|_, allocator| !allocator.is_idle(now));
         self.cells.sweep(now);
         self.totals.sweep(unix_us / 1_000);
-        self.budgets.retain(|key, budget| {
-            budget.allocator.close_silent_cells(now);
-            self.changing.extend(budget.allocator.has_pending().then(|| Arc::clone(key)));
-            !budget.allocator.is_idle(now)
-        });
+        self.budgets.retain(|_, budget| !budget.allocator.is_idle(now));
     }
 }
 
@@ -325,11 +337,9 @@ fn division(limit: &Limit) -> Division {
     }
 }
 
-/// Whether it is a period of this limit, and not long over or yet to come: clocks differ by less than an hour.
-fn is_current(period: &Period, limit: &Limit, unix_us: u64) -> bool {
-    let true_one = limit.period(period.start, period.window);
-    let near = period.start < unix_us.saturating_add(CLOCKS_DIFFER) && unix_us < period.end.saturating_add(CLOCKS_DIFFER);
-    *period == true_one && near
+/// Clocks differ by less than an hour.
+fn is_near(period: &Period, unix_us: u64) -> bool {
+    period.start < unix_us.saturating_add(CLOCKS_DIFFER) && unix_us < period.end.saturating_add(CLOCKS_DIFFER)
 }
 
 /// As many limits in use at once as a leader tracks; about 1 KiB each.

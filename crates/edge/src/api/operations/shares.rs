@@ -35,7 +35,14 @@ fn shown(shared: &Shared, key: &str) -> Option<KeyShares> {
     let gate = shared.spend.quotas.gate();
     let shared_store = shared.config.quota.is_shared();
     let edges = gate.live_edges();
-    let topology = Topology { known_edges: edges, most_edges: edges, regions, sharing: regions, shared_store };
+    let topology = Topology {
+        known_edges: edges,
+        most_edges: edges,
+        regions,
+        sharing: regions,
+        has_leader: shared.config.control.is_some(),
+        shared_store,
+    };
     let limits = account.limits.as_ref().map_or_else(Vec::new, |limits| {
         let bounds = tidegate_quota::explain(limits, limits.select_all(), topology);
         bounds.iter().filter_map(|bound| Some(limit_shown(bound, &shares.view(&bound.bucket)?).into())).collect()

@@ -20,7 +20,10 @@ impl Unshared {
         if edges <= 1 || self.checked.replace(state.config.revision) == Some(state.config.revision) {
             return;
         }
-        let is_limited = || shared.access.keys.load().accounts(&state.owners).any(|(_, account)| account.limits.is_some());
+        let is_limited = || {
+            let keys = shared.access.keys.load();
+            keys.accounts(&state.owners).any(|(_, account)| account.buckets().any(|bucket| !bucket.limit.global))
+        };
         let is_caching = || {
             let organizations = state.config.organisations.iter().map(|organization| &organization.rules);
             let workspaces = state.config.workspaces.iter().map(|workspace| &workspace.rules);
@@ -39,7 +42,6 @@ impl Unshared {
     }
 }
 
-const LIMITS: &str =
-    "each allows the full amount of every limit, budget and balance that regions do not share; give all of them the same `quota.redis`";
+const LIMITS: &str = "each allows the full amount of every limit that is not global; give all of them the same `quota.redis`";
 const CACHE: &str = "each has its own response cache, so fewer requests hit; give all of them the same `storage.redis`";
 const STORED_RESPONSES: &str = "the others cannot continue the responses in `storage.directory`; give all of them the same `storage.redis`";

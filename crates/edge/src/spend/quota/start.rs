@@ -79,11 +79,17 @@ pub(crate) async fn restore(store: &dyn QuotaStore, budgets: &Budgets, spent: &S
     let region = if budgets.has_mesh { None } else { spent.region };
     for (organisation, due) in &budgets.by_organisation {
         let restored = match raise(region, spent, due, now_us).await {
-            Ok(entries) => {
-                store.restore(organisation, &entries).await.inspect(|()| entries.iter().for_each(|entry| entry.bucket.review_share()))
-            }
+            Ok(entries) => store.restore(organisation, &entries).await,
             Err(error) => Err(error),
         };
+        if restored.is_ok() {
+            for Due { entry, elsewhere, .. } in due {
+                if let Some(elsewhere) = elsewhere {
+                    entry.bucket.set_spent_elsewhere(entry.period, *elsewhere);
+                }
+                entry.bucket.review_share();
+            }
+        }
         if let Err(error) = restored {
             if failed.is_empty() {
                 tracing::warn!(%error, %organisation, "cannot restore earlier spend to the quota store yet");
@@ -106,6 +112,8 @@ pub(crate) struct Budgets {
 /// A counter, and which totals say what it should be.
 struct Due {
     entry: SpentEntry,
+    /// Of a global budget: what control nodes have beyond what the counter stands for.
+    elsewhere: Option<u64>,
     window: Window,
     /// The start of its period. After a change of the time zone, that of the period before the change, if it is earlier.
     since_us: u64,
@@ -197,7 +205,8 @@ impl Budgets {
                 }
                 None => vec![Part { owner: owner_of(account.organisation.as_ref(), key), filter }],
             };
-            let mut due = Due { entry: SpentEntry { bucket: Arc::clone(bucket), period, used: 0 }, window, since_us, parts };
+            let mut due =
+                Due { entry: SpentEntry { bucket: Arc::clone(bucket), period, used: 0 }, elsewhere: None, window, since_us, parts };
             let counted = Counted::of(limit, spent);
             let own = |part: &Part| {
                 let read = |span| {
@@ -232,17 +241,17 @@ impl Budgets {
     /// Raises the budgets to what control nodes have of `region`, which includes edges that are gone. False, with the rest left as it is, when that
     /// region's totals are in flux and are not to be used.
     pub(crate) async fn raise_to_mesh(&mut self, mesh: &MeshRegion<'_>, spent: &Spent<'_>, now_us: u64) -> Result<bool, Status> {
-        // Without Redis, each edge has an allocation of its own of a global budget, and must count only what it has spent itself.
-        let is_of_all_regions = |due: &Due| spent.bound == Bound::AllCounters && due.entry.bucket.is_shared();
-        let is_asked = |due: &&mut Due| mesh.counts_region || !due.entry.bucket.is_shared() || is_of_all_regions(due);
-        let mut all: Vec<&mut Due> = self.by_organisation.values_mut().flatten().filter(is_asked).collect();
+        let all: Vec<&mut Due> = self.by_organisation.values_mut().flatten().collect();
         let question = |due: &Due, filter: &Filter, span: Span| {
-            let region = (!is_of_all_regions(due)).then(|| mesh.region.to_owned());
-            Counted::of(&due.entry.bucket.limit, spent).question(&Filter { region, ..filter.clone() }, span)
+            let region = (!due.is_global()).then(|| mesh.region.to_owned());
+            let mut question = Counted::of(&due.entry.bucket.limit, spent).question(&Filter { region, ..filter.clone() }, span);
+            question.by.push(Facet::Region.as_str().to_owned());
+            question
         };
         let parts: Vec<(usize, usize)> =
             all.iter().enumerate().flat_map(|(at, due)| (0..due.parts.len()).map(move |part| (at, part))).collect();
-        let mut sums = vec![0; all.len()];
+        // Of this region, and of all regions.
+        let mut sums = vec![[0; 2]; all.len()];
         for some in parts.chunks(ASKED_AT_ONCE) {
             let mut questions = Vec::new();
             let mut has_hours = Vec::new();
@@ -261,11 +270,26 @@ impl Budgets {
             }
             let mut results = results.into_iter();
             for ((at, _), has_hours) in some.iter().zip(has_hours) {
-                let entry = &mut all[*at].entry;
-                let counted = Counted::of(&entry.bucket.limit, spent);
-                let mut next = || counted.sum(results.next().unwrap_or_default().iter());
-                sums[*at] += counted.amount(next(), has_hours.then(next));
-                entry.used = entry.used.max(sums[*at]);
+                let counted = Counted::of(&all[*at].entry.bucket.limit, spent);
+                let whole = results.next().unwrap_or_default();
+                let before = has_hours.then(|| results.next().unwrap_or_default());
+                let amount = |is_wanted: &dyn Fn(&&Row) -> bool| {
+                    let sum = |rows: &Vec<Row>| counted.sum(rows.iter().filter(is_wanted));
+                    counted.amount(sum(&whole), before.as_ref().map(sum))
+                };
+                sums[*at][0] += amount(&|row| *row.facets.region == *mesh.region);
+                sums[*at][1] += amount(&|_| true);
+            }
+        }
+        for (due, [of_region, of_all]) in all.into_iter().zip(sums) {
+            if spent.bound == Bound::AllCounters || !due.is_global() {
+                due.entry.used = due.entry.used.max(of_all);
+            } else if mesh.counts_region {
+                due.entry.used = due.entry.used.max(of_region);
+                due.elsewhere = Some(of_all.saturating_sub(of_region));
+            } else {
+                // The leader adds up the counters of edges without Redis, so each must have only what it has spent itself.
+                due.elsewhere = Some(of_all.saturating_sub(due.entry.used));
             }
         }
         self.has_mesh = mesh.totals.unsent().import() == Import::Done;
@@ -344,6 +368,10 @@ impl RegionRows {
 type Span = (SumPeriod, SumPeriod);
 
 impl Due {
+    fn is_global(&self) -> bool {
+        self.entry.bucket.spans_regions()
+    }
+
     /// The totals that its period is made of, and the hours of their first day that were before the period. A total of one model, provider or
     /// end user is made of all months.
     fn spans(&self, filter: &Filter, spent: &Spent<'_>, now_us: u64) -> (Span, Option<Span>) {

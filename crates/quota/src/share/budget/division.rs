@@ -24,7 +24,7 @@ impl BudgetAllocator {
         let cells: Vec<(bool, &Cell)> = self.cells.iter().map(|(name, cell)| (is_region(name), cell)).collect();
         let taken = |cell: &Cell| if cell.responds(now) { cell.spends_anyway(now) } else { cell.holds(now) };
         let mut rest = self.terms.amount.saturating_sub(cells.iter().map(|(_, cell)| taken(cell)).sum());
-        let base = |cell: &Cell| if self.has_spare(cell, now) { cell.spends_anyway(now) } else { self.without_spare(cell, now) };
+        let base = |cell: &Cell| if self.has_spare(cell, now) { cell.spends_anyway(now) } else { Self::without_spare(cell, now) };
         let mut targets: Vec<u64> = cells.iter().map(|(_, cell)| base(cell)).collect();
         // Needs are met whole and in turn: with a piece each, no request would fit anywhere.
         let mut sharers: Vec<usize> = (0..cells.len()).filter(|index| self.has_spare(cells[*index].1, now)).collect();
@@ -50,25 +50,14 @@ impl BudgetAllocator {
 
     /// Whether a cell is to hold more than it has spent.
     fn has_spare(&self, cell: &Cell, now: Micros) -> bool {
-        let needs = cell.spent().saturating_add(cell.peak(now).max(self.step() / 2));
+        let needs = cell.spent().saturating_add(cell.peak(now).max(self.terms.amount / AHEAD_PART));
         let is_near_end = cell.wanted(now) > 0 || needs >= cell.without_grant[1];
         cell.responds(now) && !cell.is_removed && (cell.is_standing || (cell.is_in_use(now) && is_near_end))
     }
 
     /// The target of any other cell.
-    fn without_spare(&self, cell: &Cell, now: Micros) -> u64 {
-        if !cell.responds(now) {
-            cell.told
-        } else if self.terms.division == Division::Optimistic && cell.settled() >= cell.granted + self.step() {
-            cell.settled()
-        } else {
-            cell.told.min(cell.spent())
-        }
-    }
-
-    /// What a cell has spent without a part is agreed on in steps of this size, so that a new leader knows it.
-    fn step(&self) -> u64 {
-        (self.terms.amount / STEP_PART).max(1)
+    fn without_spare(cell: &Cell, now: Micros) -> u64 {
+        if cell.responds(now) { cell.told.min(cell.spent()) } else { cell.told }
     }
 
     /// Each change costs entries in the log, so parts stay until a cell lacks something.
@@ -117,6 +106,7 @@ impl BudgetAllocator {
     }
 }
 
-const STEP_PART: u64 = 20;
+/// A cell gets a part when it has less than this share of the budget left to spend without one.
+const AHEAD_PART: u64 = 40;
 const EDGE_PART: u64 = 100;
 const DOLLAR: u64 = 1_000_000;

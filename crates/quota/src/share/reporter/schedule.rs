@@ -72,9 +72,10 @@ impl Schedule {
             self.asked = Some(now);
         }
         let since = self.reported.replace(now).map_or(RATE_EVERY, |reported| now.saturating_sub(reported));
-        let report = if self.period.is_some() {
+        let report = if let Some(period) = self.period {
             // The leader remembers the largest request for a while. Any demand says that the budget is in use.
-            ShareReport { id, demand: asked.largest.max(self.is_in_use(now).into()), ..ShareReport::default() }
+            let demand = asked.largest.max(self.is_in_use(now).into());
+            ShareReport { id, demand, spent_elsewhere: self.share.take_to_tell(period.start), ..ShareReport::default() }
         } else {
             self.is_confirming &= now < self.holder.confirms_at();
             ShareReport { demand: scaled(asked.units, MINUTE, since), ..self.holder.report(id, now) }

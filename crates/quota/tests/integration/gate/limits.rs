@@ -144,7 +144,7 @@ fn a_limit_of_free_models_counts_each_request_to_one_once() {
 #[test]
 fn the_worst_case_of_each_limit_is_told_in_numbers() {
     use tidegate_quota::{Topology, explain};
-    let topology = Topology { known_edges: 4, most_edges: 6, regions: 2, sharing: 2, shared_store: true };
+    let topology = Topology { known_edges: 4, most_edges: 6, regions: 2, sharing: 2, has_leader: true, shared_store: true };
     let rate = Limit::new(Scope::Key, Dimension::RequestsPerMinute, 600);
     let budget = Limit::new(Scope::Organisation, Dimension::Spend(Window::Month), 1_000_000);
     let cases = [

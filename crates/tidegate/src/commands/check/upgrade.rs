@@ -37,6 +37,9 @@ pub(super) fn notes(config: &Config, faults: &[Fault], is_for_server: bool) -> V
     if preferences.any(|preferences| !preferences.order.is_empty() && preferences.allow_fallbacks == Some(false)) {
         notes.push("`order` with `allow_fallbacks: false` now binds in `defaults` and on API keys".to_owned());
     }
+    if has_default_budgets(mesh) {
+        notes.push("all regions and edges of a mesh share each budget from its next period on, unless it has `global: false`".to_owned());
+    }
     let reordered = reordered_models(mesh);
     if !reordered.is_empty() {
         notes.push(format!("endpoints that may train on prompts are tried after the others for {}", words::list(&reordered, SHOWN)));
@@ -62,6 +65,12 @@ pub(super) fn notes_of_control(control: &ControlNode) -> Vec<String> {
         notes.push(PERSONAL_KEYS.to_owned());
     }
     notes
+}
+
+fn has_default_budgets(mesh: &MeshConfig) -> bool {
+    let of_teams = mesh.organisations.iter().flat_map(|one| &one.limits).chain(mesh.workspaces.iter().flat_map(|one| &one.limits));
+    let of_mappings = mesh.issuers.iter().flat_map(|issuer| &issuer.mappings).flat_map(|mapping| &mapping.policy.limits);
+    of_teams.chain(of_mappings).chain(mesh.keys.iter().flat_map(|key| &key.limits)).any(|limit| limit.is_global_by_default)
 }
 
 fn protects_reports(edge: &EdgeConfig) -> bool {

@@ -66,6 +66,7 @@ impl Link {
         let control_nodes = self.nodes.learned().to_vec();
         let cluster_uid = self.cluster_uid;
         let shares = Arc::clone(self.shared().state.load().owners.shares());
+        let region_edges = if feature_level >= FeatureLevel::V8.get() { self.shared().spend.quotas.gate().live_edges() } else { 0 };
         move || LastGood {
             cluster_id,
             cluster_uid,
@@ -84,6 +85,7 @@ impl Link {
             build: BUILD.to_owned(),
             feature_level,
             control_nodes,
+            region_edges,
             budget_totals: shares.leader().totals_to_save().map(Into::into),
             edge_regions: shares.known_regions().map(Into::into),
         }
