@@ -80,3 +80,16 @@ async fn a_partition_rejects_nobody_on_either_side_before_the_budget_is_spent() 
         has_left(&mesh, working, 12).await;
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn what_the_ledger_has_before_a_region_reports_it_counts_once() {
+    let mesh = in_regions(budget(), &REGIONS, 2).await;
+    send(&mesh, "ap", 10).await;
+    mesh.region("ap").is_cut.store(true, SeqCst);
+    send(&mesh, "ap", 30).await;
+    mesh.restore("us");
+    send(&mesh, "us", 10).await;
+    mesh.region("ap").is_cut.store(false, SeqCst);
+    sleep(seconds(5)).await;
+    has_left(&mesh, "eu", 50).await;
+}

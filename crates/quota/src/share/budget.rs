@@ -120,7 +120,7 @@ impl BudgetAllocator {
         self.sequence = self.sequence.max(report.holding);
         let allowance = self.without_grant(member.cell, report.spent);
         let cell = self.cells.entry(Arc::clone(member.cell)).or_default();
-        let known = (!cell.has_reported).then(|| cell.settled());
+        let known = (!std::mem::replace(&mut cell.has_explained, true)).then(|| cell.settled());
         cell.hear(member.edge, report, &mut self.sequence, now);
         cell.without_grant = [cell.without_grant[1].max(allowance[0]), allowance[1]];
         let newly_explained = known.map_or(0, |known| cell.settled().saturating_sub(known));
@@ -142,6 +142,9 @@ impl BudgetAllocator {
             Some(elsewhere) => elsewhere.saturating_sub(explained),
             None => self.cells.get(GONE).map_or(0, |gone| gone.spend.counted).saturating_sub(newly_explained),
         };
+        if spent_elsewhere.is_some() {
+            self.cells.iter_mut().for_each(|(name, cell)| cell.has_explained = **name == *reporter);
+        }
         if counted == 0 {
             self.cells.remove(GONE);
         } else {

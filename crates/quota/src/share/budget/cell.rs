@@ -32,6 +32,8 @@ pub(super) struct Cell {
     /// Once it has confirmed `sequence`: the most that it can have spent under it in the end.
     bound: Option<u64>,
     pub(super) has_reported: bool,
+    /// It has reported since another cell last said what was spent elsewhere. Until then, it may have spent some of that.
+    pub(super) has_explained: bool,
     /// Since when a report of it is needed.
     awaited_since: Option<Micros>,
     /// Since when its requests have waited without any of them starting.
