@@ -46,9 +46,10 @@ impl Estimate {
         let worst_cost = bound.cost(bound.output_tokens);
         // Embeddings, images and audio have neither a cache nor an open end.
         let is_open = worst_cost > 0 && demand.call.api().task() == Task::Converse;
-        let micro_dollars = if is_open { micro_dollars(bound.fee.most(likely_cost(demand, &tokens))).max(1) } else { worst_cost };
-        // A budget serves a waiting client to its last cent. Batches and the gateway's own requests stay within it.
+        let likely = if is_open { micro_dollars(bound.fee.most(likely_cost(demand, &tokens))).max(1) } else { worst_cost };
+        // A budget serves a waiting client to its last cent. Batches and the gateway's own requests stay within it, also if they cost twice the guess.
         let takes_rest = is_open && !demand.max_wait.is_zero();
+        let micro_dollars = if takes_rest { likely } else { likely.saturating_mul(2).min(worst_cost).max(likely) };
         let mut terms = Terms { least_likely: if takes_rest { micro_dollars } else { 0 }, ..Terms::default() };
         let least_prompt = demand.forecast.with_short_attachments().to_reserve();
         if is_open && (least_prompt.prompt_tokens < tokens.prompt_tokens || likely_output > usual_output.saturating_add(LIKELY_UNKNOWN)) {
