@@ -9,7 +9,7 @@
 use std::net::IpAddr;
 
 use smallvec::SmallVec;
-use tidegate_ledger::{Addend, ApiType, Charge, Itemization, LineItem, Money, Rate, Usage};
+use tidegate_ledger::{Addend, ApiType, BudgetMark, Charge, Itemization, LineItem, Money, Rate, Usage};
 
 /// What is written of a request's beginning.
 #[expect(missing_docs, reason = "they are the fields of the message, which the schema describes")]
@@ -57,6 +57,7 @@ pub struct Record<'a> {
     pub external_user: Option<&'a str>,
     pub preset_id: Option<&'a str>,
     pub attempts: SmallVec<Attempt<'a>, 2>,
+    pub end_user_budgets: &'a [BudgetMark],
     /// `None` for most requests.
     pub remarks: Option<&'a Remarks>,
 }
@@ -168,6 +169,12 @@ pub fn ended(record: &Record<'_>, reservation: &[u8], attempt_reservation: &[u8]
         }
         if let Some(remarks) = record.remarks {
             remarks_of(out, remarks);
+        }
+        for mark in record.end_user_budgets {
+            message::<1>(out, 51, |out| {
+                text(out, 1, &mark.name);
+                number(out, 2, mark.day.into());
+            });
         }
     });
 }

@@ -6,11 +6,12 @@ mod migration;
 
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use parking_lot::Mutex;
 use prost::Message;
 use tidegate_history::totals::{Feed, Question, Reader, Seal, Series, Staged, Totals};
-use tidegate_ledger::{Generation, Period, RecentTotals, Retention, Row, RunningTotals};
+use tidegate_ledger::{BudgetMark, Generation, Period, RecentTotals, Retention, Row, RunningTotals, UsageTotals};
 
 use crate::checkpoint::{self, Checkpoint, SumsFile, WriteRow};
 use crate::recover::{self, Recovered};
@@ -25,19 +26,35 @@ pub struct OwnTotals {
     directory: Option<PathBuf>,
     retention: Retention,
     is_new: bool,
+    /// See [`OwnTotals::budget_name`].
+    budget_key: Mutex<Option<[u8; 32]>>,
 }
 
 impl OwnTotals {
     /// Totals that end with the process.
     pub fn in_memory(retention: Retention) -> io::Result<Self> {
-        Ok(Self { running: Mutex::default(), store: Totals::in_memory()?, directory: None, retention, is_new: true })
+        Ok(Self {
+            running: Mutex::default(),
+            store: Totals::in_memory()?,
+            directory: None,
+            retention,
+            is_new: true,
+            budget_key: Mutex::default(),
+        })
     }
 
     /// Opens the totals beside a journal, and adds the records after their checkpoint.
     pub fn open(directory: &Path, retention: Retention) -> io::Result<(Self, Recovered)> {
         let (store, newer) = migration::open(directory, retention_in(Some(directory), retention))?;
         let checkpoint = store.read(saved_checkpoint)?;
-        let mut totals = Self { running: Mutex::default(), store, directory: Some(directory.to_owned()), retention, is_new: false };
+        let mut totals = Self {
+            running: Mutex::default(),
+            store,
+            directory: Some(directory.to_owned()),
+            retention,
+            is_new: false,
+            budget_key: Mutex::default(),
+        };
         let mut recovered = recover::recover(directory, checkpoint, &mut |generation| totals.add(generation))?;
         if let Some(newer) = newer {
             recovered = recover::recover(directory, newer, &mut |_| ())?;
@@ -64,6 +81,10 @@ impl OwnTotals {
 
     /// Adds a generation.
     pub fn add(&self, generation: &Generation) {
+        if !generation.end_user_budgets.is_empty() {
+            let totals = UsageTotals::of(generation);
+            self.add_budget_rows(generation.end_user_budgets.iter().map(|mark| mark.row(&generation.region, &totals)));
+        }
         let mut running = self.running.lock();
         running.add(generation);
         if running.is_full() {
@@ -82,7 +103,28 @@ impl OwnTotals {
 
     /// Adds an hourly row that has no record.
     pub fn add_row(&self, row: Row) {
-        self.add_rows([row]);
+        self.add_rows(Feed::REQUESTS, [row]);
+    }
+
+    /// Adds rows of [`BudgetMark::row`].
+    pub fn add_budget_rows(&self, rows: impl IntoIterator<Item = Row>) {
+        self.add_rows(Feed::USERS, rows);
+    }
+
+    /// The name under which the counter of an end user's budget is stored. `None` without a key, as below feature level 8.
+    pub fn budget_name(&self, counter: &str) -> Option<Arc<str>> {
+        let hash = blake3::keyed_hash(&self.budget_key()?, counter.as_bytes());
+        Some(BudgetMark::name_of(&hash.to_hex()[..32]))
+    }
+
+    /// The key of those names.
+    pub fn budget_key(&self) -> Option<[u8; 32]> {
+        *self.budget_key.lock()
+    }
+
+    /// All edges of a mesh must have the same.
+    pub fn set_budget_key(&self, key: [u8; 32]) {
+        *self.budget_key.lock() = Some(key);
     }
 
     /// The rows that answer a question. One about a single owner takes some microseconds.
@@ -181,14 +223,14 @@ impl OwnTotals {
     /// The caller keeps the lock meanwhile, so that no reader or seal misses these rows.
     fn stage(&self, running: &mut RunningTotals) {
         if !running.is_empty() {
-            self.add_rows(running.drain());
+            self.add_rows(Feed::REQUESTS, running.drain());
         }
     }
 
-    fn add_rows(&self, rows: impl IntoIterator<Item = Row>) {
+    fn add_rows(&self, feed: Feed, rows: impl IntoIterator<Item = Row>) {
         let mut staged = Staged::default();
         for row in rows {
-            staged.push_row(Feed::REQUESTS, &row);
+            staged.push_row(feed, &row);
         }
         if let Err(error) = self.store.add(&staged) {
             tracing::error!(%error, "usage is missing in this edge's own totals");

@@ -108,6 +108,8 @@ pub struct Generation {
     pub recovered: bool,
     /// Every attempt, in order.
     pub attempts: Vec<AttemptRecord>,
+    /// The budgets of a trusted end user that have counted it.
+    pub end_user_budgets: Vec<crate::BudgetMark>,
 }
 
 /// Kind of call.

@@ -4,6 +4,7 @@
 //! choose the names of applications and the values of some tags, so the number of rows per period is limited: further ones count as `(other)`.
 
 mod addend;
+mod budget_mark;
 mod increments;
 mod items;
 mod running;
@@ -13,6 +14,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 pub use addend::Addend;
+pub use budget_mark::BudgetMark;
 pub use increments::Increments;
 pub use items::ItemName;
 pub use running::{RecentTotals, RunningTotals};

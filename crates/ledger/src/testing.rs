@@ -51,6 +51,7 @@ pub fn record() -> Generation {
         client_address: Some([203, 0, 113, 7].into()),
         user_agent: Some("u".to_owned()),
         external_user: Some("e".to_owned()),
+        end_user_budgets: Vec::new(),
         preset_id: Some("p".into()),
         key: "ci".into(),
         organisation: Some("org".into()),

@@ -187,6 +187,11 @@ impl From<&Generation> for v1::GenerationRecord {
             attempt_reservation: Default::default(),
             api: record.api.to_string(),
             tags: record.tags.clone(),
+            end_user_budgets: record
+                .end_user_budgets
+                .iter()
+                .map(|mark| v1::BudgetMark { name: mark.name.to_string(), day: mark.day })
+                .collect(),
             client_address: match record.client_address {
                 Some(IpAddr::V4(address)) => address.octets().to_vec().into(),
                 Some(IpAddr::V6(address)) => address.octets().to_vec().into(),
@@ -252,6 +257,11 @@ impl TryFrom<v1::GenerationRecord> for Generation {
             user_agent: record.user_agent,
             client_address: address_of(&record.client_address),
             external_user: record.external_user,
+            end_user_budgets: record
+                .end_user_budgets
+                .into_iter()
+                .map(|mark| tidegate_ledger::BudgetMark { name: mark.name.into(), day: mark.day })
+                .collect(),
             preset_id: shared(record.preset_id),
             key: record.key.into(),
             organisation: shared(record.organisation),

@@ -126,6 +126,11 @@ impl Bucket {
         self.share().inspect(|share| share.review());
     }
 
+    /// Whether it counts an end user whom a trusted key names.
+    pub fn is_of_end_user(&self) -> bool {
+        self.limit.per_user && self.key.contains(":u=user/")
+    }
+
     /// Whether the counter with this storage key counts money. The ids in a storage key are escaped and contain no colon.
     pub(crate) fn counts_money(key: &str) -> bool {
         key.contains(":spend_")

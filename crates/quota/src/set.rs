@@ -227,7 +227,12 @@ impl LimitSet {
     #[must_use]
     pub fn with_shares(mut self, shares: &Shares) -> Self {
         for bucket in self.buckets.iter_mut().filter(|bucket| bucket.limit.global) {
-            let user = bucket.limit.per_user.then(|| self.user.counted(&self.subject).into());
+            let user = if bucket.is_of_end_user() && bucket.limit.is_global_by_default {
+                // The name may reach the Raft log.
+                Some(format!("user/#{}", &blake3::hash(bucket.key.as_bytes()).to_hex()[..32]).into())
+            } else {
+                bucket.limit.per_user.then(|| self.user.counted(&self.subject).into())
+            };
             let mut name = LimitName { user, ..LimitName::of(&bucket.limit, &self.subject) };
             if let Some(person) = self.user.person().filter(|_| bucket.limit.of_person) {
                 name.owner = Arc::clone(person);

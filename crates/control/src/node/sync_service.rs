@@ -488,6 +488,7 @@ impl Conversation {
             bookmark_every_ms: u32::try_from(BOOKMARK_EVERY_MS).unwrap_or(u32::MAX),
             takes_shares: true,
             edge_regions: self.edge_regions(),
+            budget_key: self.parts.published.load().budget_key(),
             predecessors: self.parts.published.load().cluster().predecessors.clone(),
             feature_level: self.parts.published.load().feature_level().get(),
         }

@@ -119,6 +119,7 @@ impl Cursor {
         send(control_message::Body::Bookmark(Bookmark {
             control_nodes: Vec::new(),
             edge_regions: None,
+            budget_key: state.budget_key(),
             cluster_uid: state.cluster_uid(),
             at,
             leader_time_ms: state.leader_time_ms(),

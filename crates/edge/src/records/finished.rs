@@ -120,6 +120,7 @@ impl<'a> Finished<'a> {
             external_user: context.user.as_deref(),
             preset_id: context.preset.as_deref(),
             attempts: self.attempts.iter().map(|note| attempt(context, note, self.times.received)).collect(),
+            end_user_budgets: &[],
             remarks,
         }
     }

@@ -137,6 +137,10 @@ impl Ledger {
             None => (OwnTotals::in_memory(config.retention())?, recover::Recovered::default()),
         };
         report(&recovered, directory.as_ref().map(|directory| directory.path()));
+        if let Some(directory) = directory.as_ref().filter(|_| reporting.is_none()) {
+            let id = segment::journal_id(directory.path()).map_err(named)?;
+            totals.set_budget_key(blake3::derive_key("Tidegate budgets of end users, version 1", id.as_bytes()));
+        }
         let totals = Arc::new(totals);
         let mut threads = Vec::new();
         let has_redis = reporting.as_ref().is_some_and(|reporting| matches!(reporting.start, Start::Redis));

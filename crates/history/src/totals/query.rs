@@ -81,6 +81,12 @@ impl<'a> Scan<'a> {
     /// Visits the rows in chunks of at most `most`. Where there are more groups than that, a group may come in several chunks.
     pub fn visit(mut self, reader: &Reader<'_>, most: usize, visit: &mut dyn FnMut(Vec<Row>) -> io::Result<()>) -> io::Result<()> {
         let question = self.plan.question;
+        let visit = &mut |mut rows: Vec<Row>| {
+            if question.series == super::Series::Users && question.filter.user.is_none() {
+                rows.retain(|row| !tidegate_ledger::BudgetMark::is_name(&row.facets.user));
+            }
+            visit(rows)
+        };
         let by = &self.plan.by;
         let mut names = Names::default();
         let mut groups = Groups::default();

@@ -36,6 +36,7 @@ fn parts(record: &Generation) -> Record<'_> {
         http_referer: record.http_referer.as_deref(),
         app_title: record.app_title.as_deref(),
         client_address: record.client_address,
+        end_user_budgets: &record.end_user_budgets,
         user_agent: record.user_agent.as_deref(),
         external_user: record.external_user.as_deref(),
         preset_id: record.preset_id.as_deref(),

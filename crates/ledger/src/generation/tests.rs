@@ -49,6 +49,7 @@ pub(crate) fn generation() -> Generation {
         user_agent: None,
         client_address: None,
         external_user: None,
+        end_user_budgets: Vec::new(),
         preset_id: None,
         key: "ci".into(),
         organisation: None,

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use foldhash::quality::RandomState;
 
 use super::items::Items;
-use super::{Facets, OTHER, Period, Row, UsageTotals};
+use super::{BudgetMark, Facets, OTHER, Period, Row, UsageTotals};
 use crate::generation::Generation;
 use crate::tags;
 
@@ -53,9 +53,13 @@ impl Increments {
         let totals = UsageTotals::of(record);
         let day = Period::day_of(record.created_ms);
         if let (Some(users), Some(user)) = (&mut self.users, record.external_user.as_deref().filter(|user| !user.is_empty())) {
-            let user = if users.admits(&record.key, user, day) { user } else { OTHER };
+            let user = if !BudgetMark::is_name(user) && users.admits(&record.key, user, day) { user } else { OTHER };
             let facets = Facets { user: user.into(), region: Arc::clone(&facets.region), ..facets.owner() };
             self.rows.entry((day, facets)).or_default().0 += totals;
+        }
+        for mark in &record.end_user_budgets {
+            let row = mark.row(&record.region, &totals);
+            self.rows.entry((row.period, row.facets)).or_default().0 += row.totals;
         }
         self.client_names.bound(&mut facets, day);
         let (counts, items) = self.rows.entry((Period::hour_of(record.created_ms), facets)).or_default();

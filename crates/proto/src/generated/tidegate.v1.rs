@@ -2877,6 +2877,16 @@ pub struct GenerationRecord {
     /// The error message that the client got, unless it has the words of a provider.
     #[prost(string, tag = "50")]
     pub error_message: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "51")]
+    pub end_user_budgets: ::prost::alloc::vec::Vec<BudgetMark>,
+}
+/// See `tidegate_ledger::BudgetMark`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BudgetMark {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "2")]
+    pub day: u32,
 }
 /// One line of a generation's invoice.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -6015,6 +6025,9 @@ pub struct Welcome {
     /// As in `Bookmark`.
     #[prost(message, optional, tag = "22")]
     pub edge_regions: ::core::option::Option<EdgeRegions>,
+    /// As in `Bookmark`.
+    #[prost(bytes = "bytes", tag = "23")]
+    pub budget_key: ::prost::bytes::Bytes,
 }
 /// The whole set of resources: begin, chunks, end. It replaces what the edge holds.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -6094,6 +6107,9 @@ pub struct Bookmark {
     /// Never from `tidegate serve`.
     #[prost(message, optional, tag = "6")]
     pub edge_regions: ::core::option::Option<EdgeRegions>,
+    /// From level 8 on, 32 secret bytes: the key of the hashes under which the budgets of end users are stored.
+    #[prost(bytes = "bytes", tag = "7")]
+    pub budget_key: ::prost::bytes::Bytes,
 }
 /// See `tidegate_quota::KnownRegions`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -7211,6 +7227,9 @@ pub struct LastGood {
     /// How many edges its region had, from level 8 on.
     #[prost(uint32, tag = "13")]
     pub region_edges: u32,
+    /// As in `Bookmark`.
+    #[prost(bytes = "bytes", tag = "14")]
+    pub budget_key: ::prost::bytes::Bytes,
 }
 /// What an edge is about to try. It stays on disk until the edge has served with it for a while: a process that finds it at its start knows
 /// that the one before did not survive.

@@ -22,9 +22,14 @@ use crate::value::{As, Convert, Size};
 #[serde(deny_unknown_fields, default)]
 #[schemars(rename = "Ledger")]
 pub struct LedgerConfig {
-    /// Directory for the journal, usage totals and in-memory rate limit state. It must be on a persistent disk and exclusive to this edge. If unset,
-    /// totals are kept in memory, and budgets and rate limits reset at each start.
+    /// Directory for the journal, usage totals and in-memory rate limit state. It must be on a persistent disk and exclusive to this edge. Default
+    /// for a standalone edge: `$XDG_DATA_HOME/tidegate/edge`, else `~/.local/share/tidegate/edge`. An edge of a mesh has none by default.
     pub directory: Option<PathBuf>,
+    /// A standalone edge uses no default `directory`. Its usage is then lost, and its budgets reset, at each start.
+    pub in_memory: bool,
+    /// Why the default directory cannot be used.
+    #[serde(skip)]
+    pub default_problem: Option<String>,
     /// Require a writable journal. If `true`, `/readyz` fails while the journal cannot be written, as on a full disk. If `false`, the edge keeps
     /// serving, and records that do not fit in memory are dropped and counted.
     pub required: bool,

@@ -5,6 +5,8 @@ pub(super) mod follow;
 mod loss;
 mod outline;
 
+use std::fs::DirBuilder;
+use std::os::unix::fs::DirBuilderExt;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,6 +14,7 @@ use std::time::Duration;
 use anyhow::Context;
 use prometheus::{IntCounterVec, IntGaugeVec, Registry};
 use tidegate_config::{Config, Environment, Report, Secrets};
+use tidegate_edge::config::LedgerConfig;
 use tidegate_edge::config::MeshConfig;
 use tidegate_edge::control_link::nothing;
 use tidegate_edge::{Edge, FileDifference, Services, Stopped};
@@ -29,6 +32,7 @@ use tidegate_runtime::{Clock, Shutdown, Tasks};
 use super::{BAD_CONFIG, show_problems};
 use crate::cli::{EdgeArgs, Global};
 use crate::console::{self, StandaloneSource};
+use crate::data_dir::DataDir;
 use crate::output::Output;
 use crate::watch::{POLL, Watch};
 use changes::Changes;
@@ -102,6 +106,8 @@ async fn serve(mut config: Config, environment: Environment, watch: Watch, log: 
         identity = followed.identity;
         services.identity.clone_from(&identity);
         mesh = MeshConfig { keys_pepper: mesh.keys_pepper, ..nothing() };
+    } else {
+        use_default_directory(&mut config.edge.ledger);
     }
     let edge = Box::pin(Edge::start(config.edge, mesh, services)).await.context("start the edge")?;
     for (name, address) in &edge.bound().listeners {
@@ -127,6 +133,30 @@ async fn serve(mut config: Config, environment: Environment, watch: Watch, log: 
         console.store_failures().await;
     }
     Ok(drain(edge, &mut stops, &exports).await)
+}
+
+/// A standalone edge has the only copy of its usage. One that has run without a directory must still start, so a problem is only reported.
+fn use_default_directory(ledger: &mut LedgerConfig) {
+    if ledger.directory.is_some() || ledger.in_memory {
+        return;
+    }
+    let usable = || {
+        let path = DataDir::of_user("edge").ok().context("neither XDG_DATA_HOME nor HOME is set")?;
+        DirBuilder::new().recursive(true).mode(0o700).create(&path).with_context(|| format!("create {}", path.display()))?;
+        Directory::lock(&path)?;
+        anyhow::Ok(path)
+    };
+    match usable() {
+        Ok(path) => {
+            tracing::info!(directory = %path.display(), "usage and budgets are kept in the default `ledger.directory`");
+            ledger.directory = Some(path);
+        }
+        Err(error) => {
+            let problem = format!("usage is lost and budgets reset when this edge exits: {error:#}. Set `ledger.directory`");
+            tracing::error!(problem, "the default `ledger.directory` cannot be used");
+            ledger.default_problem = Some(problem);
+        }
+    }
 }
 
 /// Lets running requests end, unless a second signal comes, and exports the last traces.

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use tidegate_proto::FeatureLevel;
 use tidegate_proto::v1::{ClusterIdentity, ClusterRecord, EditCluster, FormerMember, MemberMeta, RemovedRegion};
 use tidegate_quota::KnownRegions;
@@ -22,6 +23,14 @@ impl State {
             has_removed: !self.cluster.removed_regions.is_empty(),
             global_budgets_since: (self.feature_level >= FeatureLevel::V8).then_some(self.cluster.regional_budgets_until_ms * 1_000),
         }
+    }
+
+    /// The key of the hashes under which edges store the budgets of end users. Empty below feature level 8.
+    pub fn budget_key(&self) -> Bytes {
+        if self.record_key.is_empty() {
+            return Bytes::new();
+        }
+        Bytes::copy_from_slice(&blake3::derive_key("Tidegate budgets of end users, version 1", &self.record_key))
     }
 
     /// Whether `cluster` is a predecessor. Backups and edges from before clusters had UIDs have 0, so their ID alone decides.

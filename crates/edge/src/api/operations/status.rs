@@ -57,7 +57,12 @@ pub(super) async fn status(State(EdgeSource { shared, readiness }): State<EdgeSo
     let residency = if may_read { residency_notes(&shared, &state.config) } else { Vec::new() };
     Json(EdgeStatus {
         failing: failing.collect(),
-        problems: fault.into_iter().chain(problems.reported().into_values()).chain(rejected_keys).collect(),
+        problems: fault
+            .into_iter()
+            .chain(problems.reported().into_values())
+            .chain(rejected_keys)
+            .chain(shared.config.ledger.default_problem.clone())
+            .collect(),
         notes: [problems.new_models(&state), residency, without_effect.collect()].concat(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
         region: shared.region.to_string(),

@@ -5,7 +5,10 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tidegate_admin::read::FailureCause;
+use tidegate_journal::entry::Record;
+use tidegate_ledger::BudgetMark;
 use tidegate_ledger::{Ending, Usage};
+use tidegate_quota::Window;
 use tidegate_routing::{AttemptEnd, EndpointId, EndpointIndex, StateReason, Timestamp};
 use tidegate_wire::{Facts, FinishReason};
 
@@ -128,6 +131,7 @@ impl Generation {
             self.settle_passes(*passes, bill);
         }
         self.teach_forecasts(facts, bill, now);
+        let end_user_budgets = self.end_user_budgets();
         let mut owed = self.settle_held(bill);
         let captured = self.admission.captured.take();
         let account = self.context.principal.account();
@@ -156,10 +160,8 @@ impl Generation {
         let has_guardrails = account.rules.as_ref().is_some_and(|rules| rules.guardrails.is_some());
         let may_have_remarks = has_guardrails || !end.error_type.is_empty();
         let remarks = if may_have_remarks { shared.records.remarks.take(&self.context.arrived.id) } else { None };
-        shared
-            .spend
-            .ledger
-            .end(self.ticket, &finished.record(remarks.as_ref()), &mut owed, |entry| shared.records.generations.keep(&finished, entry));
+        let record = Record { end_user_budgets: &end_user_budgets, ..finished.record(remarks.as_ref()) };
+        shared.spend.ledger.end(self.ticket, &record, &mut owed, |entry| shared.records.generations.keep(&finished, entry));
         // A remote store gets pending settlements once the record is written; those that the journal has no room for, it gets now, without a record.
         owed.into_iter().flatten().for_each(|owed| self.admission.held.settle_anyway(owed));
     }
@@ -180,6 +182,25 @@ impl Generation {
             implicit_caching: target.implicit_caching,
         };
         forecasts.reported(&self.context.forecast, &report, now);
+    }
+
+    /// The budgets of an end user that count this request. The totals have no other way to restore them.
+    fn end_user_budgets(&self) -> Vec<BudgetMark> {
+        let of_attempt = self.current.as_ref().and_then(|current| current.held.as_deref()).or(self.held_by_last.as_deref());
+        let mut marks = Vec::new();
+        for reservation in [Some(&self.admission.held), of_attempt].into_iter().filter_map(|held| held?.reservation()) {
+            for entry in reservation.entries.iter().filter(|entry| entry.bucket.is_of_end_user()) {
+                let served = serving_attempt(&self.attempts).map(|note| &self.context.state.target(note.plan.endpoint).model);
+                if let Some(period) = entry.period
+                    && served.is_none_or(|model| entry.bucket.limit.counts_model(model))
+                    && let Some(name) = self.worker.shared.spend.ledger.totals().budget_name(&entry.bucket.key)
+                {
+                    let at_ms = if period.window == Window::Total { self.context.arrived.created_ms } else { period.start / 1_000 };
+                    marks.push(BudgetMark { name, day: tidegate_ledger::Period::day_of(at_ms).number() });
+                }
+            }
+        }
+        marks
     }
 
     /// Settles what is reserved for the request and its attempt; returns the pending settlements that must wait for the record.

@@ -15,7 +15,7 @@ use std::thread::Thread;
 use parking_lot::Mutex;
 use tidegate_journal::entry::{self, Record};
 use tidegate_journal::frame;
-use tidegate_ledger::{Ending, RecentTotals};
+use tidegate_ledger::{Ending, RecentTotals, Row, UsageTotals};
 use tidegate_proto::v1::{Holding, JournalEntry};
 
 use super::reservation::reservation_bytes;
@@ -58,6 +58,8 @@ pub(super) struct Batch {
     pub(super) entries: Vec<u8>,
     /// Where in `entries` the payload of records lies that have a reservation.
     pub(super) unsettled: Vec<Range<usize>>,
+    /// What the budgets of end users have counted.
+    pub(super) budget_rows: Vec<Row>,
     /// Number of records by [`Ending::ALL`].
     pub(super) endings: [u64; Ending::ALL.len()],
     /// The totals of these records.
@@ -190,6 +192,9 @@ impl Batches {
             }
             batch.endings[record.addend.ending as usize] += 1;
             batch.totals.add(record.addend);
+            for mark in record.end_user_budgets {
+                batch.budget_rows.push(mark.row(record.addend.region, &UsageTotals::of(record.addend)));
+            }
             batch.owed.extend(owed.iter_mut().filter_map(Option::take));
         } else {
             batch.entries.truncate(start);

@@ -255,6 +255,9 @@ impl Writer {
             self.changed = true;
             // Added at once: records that waited for the end of their group would be most of the memory that this thread reads.
             self.totals.take(&mut batch.totals);
+            if !batch.budget_rows.is_empty() {
+                self.totals.add_budget_rows(batch.budget_rows.drain(..));
+            }
             for (ending, count) in Ending::ALL.iter().zip(std::mem::take(&mut batch.endings)) {
                 if count > 0 {
                     self.metrics.records.with_label_values(&[ending.as_str()]).inc_by(count);

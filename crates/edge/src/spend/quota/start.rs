@@ -114,6 +114,8 @@ struct Due {
     entry: SpentEntry,
     /// Of a global budget: what control nodes have beyond what the counter stands for.
     elsewhere: Option<u64>,
+    /// The totals have rows of this very counter: see [`tidegate_ledger::BudgetMark`].
+    is_marked: bool,
     window: Window,
     /// The start of its period. After a change of the time zone, that of the period before the change, if it is earlier.
     since_us: u64,
@@ -176,10 +178,13 @@ impl Budgets {
             let Meter::Budget(window) = bucket.meter() else { continue };
             let limit = &bucket.limit;
             let mut filter = filter_of(account, key, bucket.limit.scope);
-            match limits.user() {
+            let name = bucket.is_of_end_user().then(|| spent.own.budget_name(&bucket.key)).flatten();
+            let is_marked = name.is_some();
+            match (limits.user(), name) {
                 _ if !limit.per_user => {}
-                // The ledger has end users by UTC day, and without models.
-                Some(_)
+                (_, Some(name)) => filter = Filter { user: Some(name.to_string()), ..Filter::default() },
+                // Below feature level 8, the ledger has end users at most by UTC day, and without models.
+                (Some(_), None)
                     if limit.model.is_some()
                         || limit.provider.is_some()
                         || limit.utc_offset_minutes != 0
@@ -188,8 +193,12 @@ impl Budgets {
                 {
                     continue;
                 }
-                Some(user) => filter.user = Some(user.to_owned()),
-                None => filter.key = Some(key.to_owned()),
+                (Some(user), None) => filter.user = Some(user.to_owned()),
+                // All of its requests count for its users.
+                (None, None) if account.rules.as_ref().is_some_and(|rules| rules.trusted_users.is_some()) && account.person.is_none() => {
+                    filter.user = Some(String::new());
+                }
+                (None, None) => filter.key = Some(key.to_owned()),
             }
             let period = limit.period(now_us, window);
             let Some(since_us) = since(bucket, period) else { continue };
@@ -205,9 +214,15 @@ impl Budgets {
                 }
                 None => vec![Part { owner: owner_of(account.organisation.as_ref(), key), filter }],
             };
-            let mut due =
-                Due { entry: SpentEntry { bucket: Arc::clone(bucket), period, used: 0 }, elsewhere: None, window, since_us, parts };
-            let counted = Counted::of(limit, spent);
+            let mut due = Due {
+                entry: SpentEntry { bucket: Arc::clone(bucket), period, used: 0 },
+                elsewhere: None,
+                is_marked,
+                window,
+                since_us,
+                parts,
+            };
+            let counted = Counted::of(bucket, is_marked, spent);
             let own = |part: &Part| {
                 let read = |span| {
                     let rows = spent.own.query(&(&counted.question(&part.filter, span)).into(), now_us / 1_000);
@@ -216,7 +231,7 @@ impl Budgets {
                 let (whole, before) = due.spans(&part.filter, spent, now_us);
                 counted.amount(read(whole), before.map(read))
             };
-            due.entry.used = due.parts.iter().filter(|part| part.filter.user.is_none()).map(own).sum();
+            due.entry.used = due.parts.iter().filter(|part| is_marked || part.filter.user.is_none()).map(own).sum();
             self.by_organisation.entry(Arc::clone(&limits.subject().organisation)).or_default().push(due);
         }
     }
@@ -244,7 +259,7 @@ impl Budgets {
         let all: Vec<&mut Due> = self.by_organisation.values_mut().flatten().collect();
         let question = |due: &Due, filter: &Filter, span: Span| {
             let region = (!due.is_global()).then(|| mesh.region.to_owned());
-            let mut question = Counted::of(&due.entry.bucket.limit, spent).question(&Filter { region, ..filter.clone() }, span);
+            let mut question = Counted::of(&due.entry.bucket, due.is_marked, spent).question(&Filter { region, ..filter.clone() }, span);
             question.by.push(Facet::Region.as_str().to_owned());
             question
         };
@@ -270,7 +285,7 @@ impl Budgets {
             }
             let mut results = results.into_iter();
             for ((at, _), has_hours) in some.iter().zip(has_hours) {
-                let counted = Counted::of(&all[*at].entry.bucket.limit, spent);
+                let counted = Counted::of(&all[*at].entry.bucket, all[*at].is_marked, spent);
                 let whole = results.next().unwrap_or_default();
                 let before = has_hours.then(|| results.next().unwrap_or_default());
                 let amount = |is_wanted: &dyn Fn(&&Row) -> bool| {
@@ -320,9 +335,10 @@ async fn raise(region: Option<&RegionLedger>, spent: &Spent<'_>, due: &[Due], no
     let mut read: HashMap<(String, Span), RegionRows> = HashMap::new();
     let mut entries = Vec::with_capacity(due.len());
     for due in due {
-        let counted = Counted::of(&due.entry.bucket.limit, spent);
+        let counted = Counted::of(&due.entry.bucket, due.is_marked, spent);
         let mut sum = 0;
-        for Part { owner, filter } in &due.parts {
+        // The region's ledger has no end users.
+        for Part { owner, filter } in due.parts.iter().filter(|part| part.filter.user.is_none()) {
             let (whole, before) = due.spans(filter, spent, now_us);
             for span in [Some(whole), before].into_iter().flatten() {
                 if let Entry::Vacant(place) = read.entry((owner.clone(), span)) {
@@ -357,8 +373,7 @@ impl RegionRows {
 
     fn matching<'a>(&'a self, filter: &'a Filter) -> impl Iterator<Item = &'a Row> {
         let indexed = [Facet::Key, Facet::Workspace].into_iter().find_map(|facet| Some((facet, filter.name(facet)?.into())));
-        // The region's ledger has no end users.
-        let all = if indexed.is_none() && filter.user.is_none() { 0..self.rows.len() } else { 0..0 };
+        let all = if indexed.is_none() { 0..self.rows.len() } else { 0..0 };
         let some = indexed.and_then(|name| self.positions.get(&name)).into_iter().flatten().copied();
         all.chain(some).map(|at| &self.rows[at]).filter(|row| filter.wants(row))
     }
@@ -381,6 +396,9 @@ impl Due {
             let is_whole = limit.model.is_none() && limit.provider.is_none() && filter.user.is_none();
             return (if is_whole { (SumPeriod::Total, SumPeriod::Total) } else { (SumPeriod::Day(0), today) }, None);
         }
+        if self.is_marked {
+            return ((SumPeriod::day_of(self.since_us / 1_000), SumPeriod::day_of(self.entry.period.start / 1_000)), None);
+        }
         spans_since(self.since_us / 1_000, now_us / 1_000, spent.retention, spent.bound)
     }
 }
@@ -401,6 +419,8 @@ fn spans_since(start_ms: u64, now_ms: u64, retention: Retention, bound: Bound) -
 /// What a budget counts of the totals.
 struct Counted<'a> {
     limit: &'a Limit,
+    /// Its rows have only what it counts.
+    is_marked: bool,
     /// The providers that it counts, as records call them; `None` for all.
     providers: Option<Vec<&'a str>>,
     /// The free models, when the budget counts requests to them and no money.
@@ -409,13 +429,15 @@ struct Counted<'a> {
 }
 
 impl<'a> Counted<'a> {
-    fn of(limit: &'a Limit, spent: &Spent<'a>) -> Self {
+    fn of(bucket: &'a Bucket, is_marked: bool, spent: &Spent<'a>) -> Self {
+        let limit = &bucket.limit;
         let state = spent.state;
         // Records call providers by the names that clients see, limits by their slugs.
         let counted = state.config.providers.iter().filter(|one| limit.counts_provider(&one.info.slug));
         let free = || state.models().iter().filter(|model| model.ceiling.free).map(|model| &*model.slug).collect();
         Self {
             limit,
+            is_marked,
             providers: limit.provider.as_deref().map(|group| counted.map(|one| one.info.name.as_str()).chain([group]).collect()),
             free: (!limit.dimension.is_spend()).then(free),
             bound: spent.bound,
@@ -424,13 +446,13 @@ impl<'a> Counted<'a> {
 
     /// Asks for the rows that it needs of a span.
     fn question(&self, filter: &Filter, (first, last): Span) -> UsageQuestion {
-        let is_everything = self.limit.model.is_none() && self.providers.is_none() && self.free.is_none();
+        let is_everything = self.is_marked || (self.limit.model.is_none() && self.providers.is_none() && self.free.is_none());
         let by: &[Facet] = if is_everything { &[] } else { &[Facet::Model, Facet::Provider] };
         UsageQuestion::new(first.into(), &Filter { from: first.number(), until: last.number() + 1, ..filter.clone() }, by).summed()
     }
 
     fn sum<'r>(&self, rows: impl Iterator<Item = &'r Row>) -> UsageTotals {
-        Row::sum(rows.filter(|row| self.wants(row)))
+        Row::sum(rows.filter(|row| self.is_marked || self.wants(row)))
     }
 
     /// The micro-dollars or requests of `whole` that were not `before` the period.

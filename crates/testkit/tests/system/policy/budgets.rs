@@ -123,3 +123,31 @@ async fn edges_send_each_alert_once_and_sign_it() {
         edge.stop().await;
     }
 }
+
+#[tokio::test]
+async fn a_restart_refills_no_end_users_budget_and_the_totals_have_no_names() {
+    let world = World::new();
+    let directory = world.folder.path().join("ledger");
+    let limit = json!({ "spend_per_day": 0.15, "per_user": true, "model": "test/gpt", "time_zone": "Asia/Kolkata" });
+    let config = json!({ "ledger": { "directory": directory }, "keys": { "ann": { "limits": [limit], "rules": { "trust_user": true } } } });
+    let of = |user: &str| with(chat("test/gpt", "Hi"), json!({ "user": user }));
+    let edge = world.edge(config.clone()).await;
+    let served = until_spent(&edge.key("ann"), &of("customer-1")).await;
+    assert_eq!(until_spent(&edge.key("ann"), &chat("test/gpt", "Hi")).await, served, "requests without a name count together");
+    assert_eq!(edge.key("ann").post(CHAT, &with(of("customer-2"), json!({ "model": "test/chat" }))).await.status, 200);
+    edge.stop().await;
+
+    let edge = world.edge(config).await;
+    assert_eq!(until_spent(&edge.key("ann"), &of("customer-1")).await, 0);
+    assert_eq!(until_spent(&edge.key("ann"), &chat("test/gpt", "Hi")).await, 0);
+    assert_eq!(until_spent(&edge.key("ann"), &of("customer-2")).await, served, "the other model has not counted");
+    edge.stop().await;
+
+    let files = std::fs::read_dir(&directory).expect("the ledger").map(|file| file.expect("a file").path());
+    let totals: Vec<_> = files.filter(|path| path.to_string_lossy().contains("totals")).collect();
+    assert!(!totals.is_empty());
+    for path in totals {
+        let bytes = std::fs::read(&path).expect("the totals");
+        assert!(!String::from_utf8_lossy(&bytes).contains("customer-1"), "{path:?}");
+    }
+}

@@ -27,6 +27,9 @@ pub(super) fn notes(config: &Config, faults: &[Fault], is_for_server: bool) -> V
         return notes;
     }
 
+    if !is_for_server && edge.ledger.directory.is_none() && !edge.ledger.in_memory {
+        notes.push("without `ledger.directory`, a standalone edge keeps usage and budgets in its user's data directory".to_owned());
+    }
     if !mesh.defaults.publish_models && !mesh.defaults.anonymous {
         notes.push("the lists of models and providers need an API key, unless `defaults.publish_models` is set".to_owned());
     }

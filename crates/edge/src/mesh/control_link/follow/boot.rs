@@ -47,6 +47,7 @@ impl Link {
         let LastGood { cluster_id, cluster_uid, position, floor, mesh, keys, revoked, build, feature_level, budget_totals, .. } = found;
         self.nodes.learn(found.control_nodes);
         self.learn_regions(found.edge_regions);
+        self.learn_budget_key(&found.budget_key);
         self.shared().set_region_edges(found.region_edges);
         if let Some(saved) = budget_totals {
             self.shared().state.load().owners.shares().leader().take_totals(saved.into());

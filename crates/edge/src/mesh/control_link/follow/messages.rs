@@ -31,6 +31,7 @@ impl Link {
                     totals.follow(&self.cluster_id);
                 }
                 self.learn_regions(welcome.edge_regions);
+                self.learn_budget_key(&welcome.budget_key);
                 self.link_shares(true);
                 self.tell_rejected();
                 Taken::default()
@@ -50,6 +51,7 @@ impl Link {
                 self.learn_cluster_uid(bookmark.cluster_uid);
                 self.shared().link.cluster_level.raise(bookmark.feature_level);
                 self.learn_regions(bookmark.edge_regions);
+                self.learn_budget_key(&bookmark.budget_key);
                 let behind = bookmark.at.as_ref().is_some_and(|at| at.index < self.replica.index());
                 self.behind_since = if behind { self.behind_since.or(Some(now)) } else { None };
                 if !bookmark.control_nodes.is_empty() && bookmark.control_nodes != self.nodes.learned() {
@@ -108,6 +110,12 @@ impl Link {
             self.kept.digest = None;
             self.kept.is_urgent = true;
             shared.spend.limits_changed.notify_one();
+        }
+    }
+
+    pub(super) fn learn_budget_key(&self, key: &[u8]) {
+        if let Ok(key) = key.try_into() {
+            self.shared().spend.ledger.totals().set_budget_key(key);
         }
     }
 

@@ -67,6 +67,7 @@ impl Link {
         let cluster_uid = self.cluster_uid;
         let shares = Arc::clone(self.shared().state.load().owners.shares());
         let region_edges = if feature_level >= FeatureLevel::V8.get() { self.shared().spend.quotas.gate().live_edges() } else { 0 };
+        let budget_key = self.shared().spend.ledger.totals().budget_key().map(Vec::from).unwrap_or_default().into();
         move || LastGood {
             cluster_id,
             cluster_uid,
@@ -86,6 +87,7 @@ impl Link {
             feature_level,
             control_nodes,
             region_edges,
+            budget_key,
             budget_totals: shares.leader().totals_to_save().map(Into::into),
             edge_regions: shares.known_regions().map(Into::into),
         }
