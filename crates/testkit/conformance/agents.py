@@ -328,7 +328,7 @@ def configuration(binary: str, folder: Path) -> dict[str, str]:
 @contextmanager
 def running(command: list[str], log: Path, ready: str, environment: dict[str, str] | None = None) -> Iterator[None]:
     """A server, from the moment it is ready to the end of the block."""
-    process = Process(command, environment, log)
+    process = Process(command, {"XDG_DATA_HOME": f"{log}.data", **(environment or os.environ)}, log)
     try:
         process.wait_until(lambda: exchange(ready).status == 200)
         yield

@@ -82,8 +82,10 @@ class StartError(RuntimeError):
 def started(
     command: Command, environment: Mapping[str, str] | None, cwd: Path | None = None, end: Callable[[Process], None] = Process.kill
 ) -> Iterator[Process]:
-    """Runs a command, with a temporary log, until the block is left."""
-    with tempfile.NamedTemporaryFile(suffix=".log") as log:
+    """Runs a command, with a temporary log, until the block is left. An `environment` without a home gets a temporary data directory."""
+    with tempfile.NamedTemporaryFile(suffix=".log") as log, tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as data:
+        if environment is not None and "HOME" not in environment:
+            environment = {"XDG_DATA_HOME": data, **environment}
         process = Process(command, environment, Path(log.name), cwd)
         try:
             yield process

@@ -99,7 +99,9 @@ pub(super) fn process(setup: &Setup<'_>) -> String {
     line(0, &format!("operations: {{ address: \"{}\" }}", setup.operations));
     line(0, &format!("access_log: {}", serde_json::json!(format!("file:{}", setup.access_log.display()))));
 
-    if !setup.without.contains(&Part::Journal) {
+    if setup.without.contains(&Part::Journal) {
+        line(0, "ledger: { in_memory: true }");
+    } else {
         line(0, &format!("ledger: {{ directory: {} }}", quoted(setup.ledger)));
     }
     drop(line);
@@ -229,7 +231,7 @@ mod tests {
         let all = setup(2, 0);
         let less = setup_without(2, 0, &[Part::Limits, Part::Journal]);
         assert!(all.contains("ledger: {") && all.matches("limits: [").count() == 3, "{all}");
-        assert!(!less.contains("ledger:") && !less.contains("limits:"), "{less}");
+        assert!(less.contains("in_memory") && !less.contains("limits:"), "{less}");
         assert!(less.contains("workspace: load }"), "{less}");
     }
 

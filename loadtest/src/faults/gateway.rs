@@ -56,6 +56,7 @@ impl Contender {
             Gateway::Tidegate => {
                 let mut command = Command::new(tidegate.context("there is no Tidegate binary")?);
                 command.args(["edge", "--config"]).arg(&file).env_clear().env(UPSTREAM_KEY_VARIABLE, "sk-loadtest-provider");
+                command.env("XDG_DATA_HOME", std::path::absolute(folder)?);
                 (command, config::tidegate(listen, &models[0], self.timeout))
             }
             Gateway::Litellm => {

@@ -27,6 +27,7 @@ impl Edge {
         let mut command = Command::new(env!("CARGO_BIN_EXE_tidegate"));
         // Nothing but what the test configures: a key of the environment would bring its provider.
         command.args(["edge", "--log-format", "json", "--config"]).arg(config).env_clear().env(KEY_VARIABLE, "k");
+        command.env("XDG_DATA_HOME", config.with_extension("data"));
         let (process, [operations, listener]) = Process::listening(&mut command, ["operations port", "\"listening\""]);
         Edge { process, operations, listener }
     }

@@ -33,6 +33,7 @@ impl Edge {
     fn start(config: &Path) -> Edge {
         let mut command = Command::new(env!("CARGO_BIN_EXE_tidegate"));
         command.args(["edge", "--log-format", "json", "--config"]).arg(config).env("KILL_TEST_KEY", "k");
+        command.env("XDG_DATA_HOME", config.with_extension("data"));
         let (process, [operations, listener]) = Process::listening(&mut command, ["operations port", "\"listening\""]);
         Edge { process, operations, listener }
     }

@@ -84,17 +84,30 @@ fn a_slice_of_a_killed_edge_counts_as_spent_and_is_a_twentieth_of_the_limit_at_m
 }
 
 #[test]
-fn an_edge_without_redis_and_ledger_begins_anew() {
+fn a_standalone_edge_keeps_what_was_spent_unless_it_is_told_otherwise_or_cannot() {
     let (_runtime, sim) = provider();
     let directory = tempfile::tempdir().unwrap();
-    let with_ledger = config(directory.path(), &sim, None, ", {requests_per_minute: 1}");
+    let with_ledger = config(directory.path(), &sim, None, "");
     let text: String = with_ledger.lines().filter(|line| !line.starts_with("ledger:")).map(|line| format!("{line}\n")).collect();
-    let mut before = edge(directory.path(), "edge", &text);
-    assert_eq!((ask(&before, KEY).0, ask(&before, KEY).0), (200, 429));
-    before.process.kill();
-    let after = edge(directory.path(), "edge", &text);
-    assert_eq!(used(&after, KEY, "spend_total"), [0.0, 0.0]);
-    assert_eq!(ask(&after, KEY).0, 200);
+    std::fs::write(directory.path().join("unusable.data"), "a file is in its place").unwrap();
+
+    for (name, ledger, is_kept, code) in
+        [("usual", "", true, 0), ("told", "ledger: {in_memory: true}", false, 0), ("unusable", "", false, 1)]
+    {
+        let text = format!("{text}{ledger}\n");
+        let mut before = edge(directory.path(), name, &text);
+        assert_eq!(ask(&before, KEY).0, 200, "{name}");
+        before.total(1);
+        let spent = used(&before, KEY, "spend_total");
+        before.process.kill();
+
+        let after = edge(directory.path(), name, &text);
+        assert_eq!(ask(&after, KEY).0, 200, "{name}");
+        after.total(1 + u64::from(is_kept));
+        assert_eq!(used(&after, KEY, "spend_total") != spent, is_kept, "{name}");
+        let (status, said) = after.status();
+        assert_eq!((status, said.contains("Set `ledger.directory`")), (Some(code), code == 1), "{name}: {said}");
+    }
 }
 
 #[test]
