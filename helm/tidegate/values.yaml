@@ -217,8 +217,8 @@ edge:
 
   # Edge storage: the last good state, which lets an edge start without a control node, and the usage journal.
   storage:
-    # -- `emptyDir` survives container restarts but not pod deletion. A drained pod loses nothing; a killed pod loses undelivered usage, at most the
-    # last few seconds. `volume` gives each pod a persistent volume, which is kept until the pod is removed for good.
+    # -- `emptyDir` survives container restarts but not pod deletion. A drained pod loses nothing; a lost pod loses its last 2 s of usage,
+    # also of open streams. `volume` gives each pod a persistent volume, which is kept until the pod is removed for good.
     # @enum emptyDir, volume
     kind: emptyDir
     # -- Size of each edge's storage.

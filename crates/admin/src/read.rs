@@ -46,7 +46,9 @@ pub use requests::{
 };
 pub use tidegate_uptime::{ReportedIncident, ReportedInterval, ReportedProvider, UptimeSlot};
 pub use uptime::{UptimeQuery, UptimeReport};
-pub use usage::{RegionProgress, Spender, Totals, UsagePage, UsagePaging, UsagePeriod, UsageQuery, UsageReport, UsageRow, UsageScope};
+pub use usage::{
+    RegionProgress, Spender, Totals, UsageGap, UsagePage, UsagePaging, UsagePeriod, UsageQuery, UsageReport, UsageRow, UsageScope,
+};
 
 use crate::access::Permission::Read;
 use crate::extract::{Path, Query};

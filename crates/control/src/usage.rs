@@ -16,6 +16,8 @@
 
 mod alert_claim;
 mod backup;
+mod lost_charges;
+mod lost_journals;
 mod metrics;
 mod node;
 mod progress;
@@ -42,6 +44,7 @@ impl MeshUsage {
         tasks.spawn("usage-writer", self.clone().write_until(stop()));
         tasks.spawn("usage-upkeep", self.clone().maintain_until(stop()));
         tasks.spawn("usage-replication", replication::run(self.clone(), stop()));
+        tasks.spawn("usage-lost-journals", lost_charges::run(self.clone(), stop()));
         tasks.spawn("usage-revoked-keys", revoked::run(self.clone(), stop()));
     }
 }

@@ -33,6 +33,8 @@ pub struct Disk {
     is_cramped: bool,
     /// When [`Disk::try_again`] last tried the disk.
     tried: Instant,
+    /// The position in this segment at which the next room is reserved.
+    reserves_at: u64,
 }
 
 /// What the syncing thread does, in order.
@@ -56,6 +58,11 @@ impl Disk {
         progress: Arc<Progress>,
     ) -> io::Result<(Self, JoinHandle<()>)> {
         let last = segment::numbers(directory.path())?.last().copied().unwrap_or_default().max(end.segment);
+        if last == end.segment
+            && let Ok(earlier) = segment::reopen(directory.path(), end)
+        {
+            release(&earlier, end);
+        }
         let (file, position, full) = match segment::create(directory.path(), last + 1) {
             Ok(file) => (file, Position { segment: last + 1, offset: HEAD }, None),
             Err(error) if is_full(&error) => match segment::reopen(directory.path(), end) {
@@ -86,7 +93,9 @@ impl Disk {
             failing_since: None,
             is_cramped: full.is_some(),
             tried: Instant::now(),
+            reserves_at: 0,
         };
+        disk.reserve();
         if let Some(error) = full {
             disk.failed(&error, 0);
         }
@@ -116,7 +125,20 @@ impl Disk {
         {
             tracing::warn!(error = %named(segment::WHAT, self.directory.path(), &error), "cannot begin a new segment of the journal");
         }
+        if self.position.offset >= self.reserves_at {
+            self.reserve();
+        }
         Ok(())
+    }
+
+    /// Gives the next entries their blocks now, so that they fit when something else has filled the disk. It takes at most half of what is free.
+    fn reserve(&mut self) {
+        let free = tidegate_durable::free_bytes(self.directory.path()).unwrap_or(0);
+        let bytes = RESERVE.min(self.segment_bytes).min(free / 2);
+        if let Err(error) = tidegate_durable::allocate(&self.file, self.position.offset + bytes) {
+            tracing::debug!(%error, "no room is reserved for the journal");
+        }
+        self.reserves_at = self.position.offset + RESERVE / 16;
     }
 
     /// Notes a failed write; logged once until writes work again.
@@ -189,6 +211,7 @@ impl Disk {
     fn rotate(&mut self) -> io::Result<()> {
         let number = self.position.segment + 1;
         let file = segment::create(self.directory.path(), number)?;
+        release(&self.file, self.position);
         let full = std::mem::replace(&mut self.file, file);
         if self.jobs.try_send(Job::Sync(full)).is_err() {
             tracing::debug!("a full segment is left to the file system to be made safe");
@@ -196,6 +219,7 @@ impl Disk {
         self.position = Position { segment: number, offset: HEAD };
         self.is_cramped = false;
         self.progress.advance(self.position);
+        self.reserve();
         Ok(())
     }
 
@@ -240,6 +264,15 @@ impl Disk {
     }
 }
 
+/// Frees the room that a segment has reserved beyond its `end`.
+fn release(segment: &File, end: Position) {
+    if let Err(error) = segment.set_len(end.offset) {
+        tracing::debug!(%error, "a segment of the journal keeps its reserved room");
+    }
+}
+
+/// For about 20,000 requests.
+const RESERVE: u64 = 16 << 20;
 /// How often a disk that failed is tried, so that it is used again soon after there is room.
 const TRY_EVERY: Duration = Duration::from_secs(1);
 

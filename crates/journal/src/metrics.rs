@@ -108,6 +108,11 @@ impl LedgerMetrics {
         self.dropped.with_label_values(&[Dropped::Shutdown.as_str()]).get()
     }
 
+    /// Entries that found no room in the queues.
+    pub(crate) fn dropped_for_room(&self) -> u64 {
+        self.dropped.with_label_values(&[Dropped::QueueFull.as_str()]).get()
+    }
+
     /// A segment is removed that this receiver has not read.
     pub fn lost(&self, receiver: &str) {
         self.lost.with_label_values(&[receiver]).inc();

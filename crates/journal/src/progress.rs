@@ -17,6 +17,8 @@ pub struct Progress {
     readers: Mutex<Vec<(String, u64)>>,
     /// The writer has ended: what is written is all there will be.
     ended: AtomicBool,
+    /// Whether `failing` has the journal. Requests read it.
+    is_unwritable: AtomicBool,
     /// Up to where the region's ledger is known to have every record.
     in_region: Mutex<Position>,
     /// Destinations that take nothing at the moment.
@@ -85,8 +87,17 @@ impl Progress {
         self.failing.lock().iter().copied().collect()
     }
 
+    /// Whether the journal takes nothing at the moment. Every other destination gets its records from it.
+    #[inline]
+    pub fn is_unwritable(&self) -> bool {
+        self.is_unwritable.load(Ordering::Relaxed)
+    }
+
     /// Notes that a destination takes nothing, or that it works again.
     pub fn fails(&self, receiver: Destination, is_failing: bool) {
+        if receiver == Destination::Journal {
+            self.is_unwritable.store(is_failing, Ordering::Relaxed);
+        }
         let mut failing = self.failing.lock();
         if is_failing {
             failing.insert(receiver);

@@ -12,6 +12,7 @@ mod import;
 mod passed;
 mod room;
 mod row;
+mod unsent;
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Once};

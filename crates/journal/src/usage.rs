@@ -6,6 +6,7 @@
 
 mod collector;
 pub mod outbox;
+mod running;
 
 use std::collections::VecDeque;
 use std::io;
@@ -37,6 +38,8 @@ pub enum Import {
 /// What control nodes have not acknowledged yet.
 pub struct Unsent {
     is_accepted: AtomicBool,
+    /// Batches say what running requests have cost.
+    reports_journal: AtomicBool,
     reports_line_items: bool,
     /// Of the journal. Without one, everything is in memory.
     directory: Option<PathBuf>,
@@ -90,6 +93,7 @@ impl Unsent {
     pub fn new(directory: Option<PathBuf>, open: Increments) -> Self {
         Self {
             is_accepted: AtomicBool::new(false),
+            reports_journal: AtomicBool::new(false),
             reports_line_items: false,
             directory,
             source: new_source(),
@@ -119,6 +123,11 @@ impl Unsent {
     /// Notes that a control node has accepted this edge.
     pub fn set_accepted(&self) {
         self.is_accepted.store(true, Ordering::Relaxed);
+    }
+
+    /// Notes that control nodes are at feature level 8, and charge the running requests of a journal that is lost.
+    pub fn set_reports_journal(&self) {
+        self.reports_journal.store(true, Ordering::Relaxed);
     }
 
     /// A journal gets its outbox only from then on. So an edge that is started before its mesh is migrated leaves the journal as it was.
@@ -187,13 +196,19 @@ impl Unsent {
         one_upload(self.state.lock().queue.iter().map(|queued| &queued.batch)).cloned().collect()
     }
 
+    /// Every batch that waits.
+    pub fn all(&self) -> Vec<UsageBatch> {
+        self.state.lock().queue.iter().map(|queued| queued.batch.clone()).collect()
+    }
+
+    /// Other edges send the oldest `count` batches. The outbox keeps them, because a next start may be sooner.
+    pub fn hand_over(&self, count: usize) {
+        self.state.lock().dequeue(count);
+    }
+
     /// The oldest `count` batches are acknowledged. Writes a few bytes to the outbox, without waiting for the disk.
     pub fn acknowledge(&self, count: usize) {
-        let mut state = self.state.lock();
-        let count = count.min(state.queue.len());
-        let done: Vec<Queued> = state.queue.drain(..count).collect();
-        state.queued_bytes -= done.iter().map(|queued| queued.batch.rows.len()).sum::<usize>();
-        drop(state);
+        let done = self.state.lock().dequeue(count);
         if let (Some(directory), Some(number)) = (&self.directory, done.iter().rev().find_map(|queued| queued.completes))
             && let Err(error) = outbox::acknowledge(directory, number)
         {
@@ -224,6 +239,12 @@ impl Unsent {
 }
 
 impl State {
+    fn dequeue(&mut self, count: usize) -> Vec<Queued> {
+        let done: Vec<Queued> = self.queue.drain(..count.min(self.queue.len())).collect();
+        self.queued_bytes -= done.iter().map(|queued| queued.batch.rows.len()).sum::<usize>();
+        done
+    }
+
     /// `entry` is the number under which the outbox has these batches.
     fn enqueue(&mut self, batches: Vec<UsageBatch>, entry: Option<u64>) {
         let count = batches.len();

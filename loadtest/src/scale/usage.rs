@@ -57,7 +57,7 @@ impl Source {
         let batch = |rows| {
             self.sequence += 1;
             let edge = Some(UsageEdge { until_ms: unix_millis(), ..self.edge.clone() });
-            UsageBatch { source: self.id.clone(), sequence: self.sequence, rows, edge, stored_ms: 0 }
+            UsageBatch { source: self.id.clone(), sequence: self.sequence, rows, edge, ..UsageBatch::default() }
         };
         UsageUpload { cluster_id: CLUSTER_ID.to_owned(), batches: rows.into_iter().map(batch).collect() }.encode_to_vec()
     }

@@ -220,6 +220,20 @@ pub struct RegionProgress {
     pub edges_behind: Vec<String>,
     /// True while the totals may lack usage from before an upgrade that is in the region's Redis. The region is `behind` then.
     pub importing: bool,
+    /// The times of the last 400 days whose usage the totals may lack for good.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub gaps: Vec<UsageGap>,
+}
+
+/// Usage that an edge has not reported.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+pub struct UsageGap {
+    /// The name of the edge.
+    pub edge: String,
+    /// Unix milliseconds.
+    pub from_ms: u64,
+    /// Until then it has dropped records. Null if it was lost, and has not reported since.
+    pub until_ms: Option<u64>,
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]

@@ -30,7 +30,7 @@ use crate::ui::{self, Paging, format};
 struct Statement {
     /// Such as `2026-11`.
     month: String,
-    /// Whether the month is over, no region is behind, and no restore has left a gap in it.
+    /// Whether the month is over, no region is behind, and no restore or lost edge has left a gap in it.
     complete: bool,
     by: Vec<String>,
     total: Line,
@@ -82,7 +82,8 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let by = dimensions(cx)?;
     let is_deleted = note_deleted(cx, month, &by).await?;
     let is_over = month.days().end <= cx.today();
-    let complete = !note_restores(cx, month) && !is_deleted && is_over && cx.regions.iter().all(|region| !region.behind);
+    let has_gaps = note_gaps(cx, month);
+    let complete = !note_restores(cx, month) && !has_gaps && !is_deleted && is_over && cx.regions.iter().all(|region| !region.behind);
     let mut sums = Sums::load(cx, month, &by).await?;
     if cx.format()? == Format::Csv {
         let head = csv_head(&by);
@@ -145,6 +146,28 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
         ..Page::default()
     })
 }
+
+/// Says what edges have not reported of the month. False if nothing.
+fn note_gaps(cx: &Context<'_>, month: Month) -> bool {
+    let days = month.days();
+    let day = |at_ms| Period::day_of(at_ms).number();
+    let mut gaps: Vec<_> = cx.regions.iter().flat_map(|region| &region.gaps).collect();
+    gaps.retain(|gap| day(gap.from_ms) < days.end && day(gap.until_ms.unwrap_or(gap.from_ms)) >= days.start);
+    gaps.sort_by_key(|gap| gap.from_ms);
+    for gap in gaps.iter().take(NAMED_GAPS) {
+        let from = format::time(gap.from_ms);
+        cx.lacks(match gap.until_ms {
+            Some(until_ms) => format!("`{}` could not record some usage from {from} to {}.", gap.edge, format::time(until_ms)),
+            None => format!("`{}` was lost. What it has served after {from} is missing, usually 2 seconds.", gap.edge),
+        });
+    }
+    if gaps.len() > NAMED_GAPS {
+        cx.lacks(format!("The usage of {} more edges has such gaps.", gaps.len() - NAMED_GAPS));
+    }
+    !gaps.is_empty()
+}
+
+const NAMED_GAPS: usize = 5;
 
 /// Says what restores may have lost of the month. False if nothing.
 fn note_restores(cx: &Context<'_>, month: Month) -> bool {

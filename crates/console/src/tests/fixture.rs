@@ -371,6 +371,7 @@ impl Source for Fixture {
                 complete_until: None,
                 edges_behind: Vec::new(),
                 importing: false,
+                gaps: Vec::new(),
             };
             Ok(vec![region("eu", false), region("us", true)])
         })

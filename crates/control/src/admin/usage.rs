@@ -140,7 +140,9 @@ impl Admin {
                 let renamed = store.renamed_regions()?;
                 unheard.retain(|region| !renamed.contains(region) && !stored.iter().any(|row| *row.facets.region == **region));
             }
-            Ok((usage::regions(&reported, &connected, &unheard, now_ms), series.period(series.first(&store.totals()?.head()))))
+            let mut regions = usage::regions(&reported, &connected, &unheard, now_ms);
+            store.add_gaps(&mut regions, now_ms)?;
+            Ok((regions, series.period(series.first(&store.totals()?.head()))))
         });
         Ok(coverage.await?)
     }

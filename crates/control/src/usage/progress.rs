@@ -50,6 +50,7 @@ pub(crate) fn regions(reported: &[UsageEdge], connected: &[EdgeStatus], without_
             complete_until: (until_ms != 0 && !importing).then(|| UnixMillis(until_ms).to_string()),
             edges_behind,
             importing,
+            gaps: Vec::new(),
         }
     };
     regions.into_iter().map(shown).collect()

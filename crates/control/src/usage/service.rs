@@ -152,6 +152,8 @@ pub(crate) fn admit<T>(request: &Request<T>, role: Role) -> Result<Option<&MeshN
 /// Whether an edge may send this batch. Nodes of every version must be able to read it, so the generated code does.
 fn is_usage(batch: &UsageBatch) -> bool {
     batch.source.len() == SOURCE_BYTES
+        && batch.charge.is_none()
+        && batch.journal.as_ref().is_none_or(|journal| UsageRows::unpack(&journal.open).is_ok_and(|rows| rows.erasures.is_empty()))
         && UsageRows::unpack(&batch.rows).is_ok_and(|rows| rows.erasures.is_empty() && rows.revoked_keys.is_empty())
 }
 

@@ -106,6 +106,21 @@ impl Store {
         self.read(|reader| reader.records().all(&[layout::EDGE]))
     }
 
+    /// The journals that have reported lately, or were lost.
+    pub(super) fn journals(&self) -> io::Result<Vec<tidegate_proto::v1::UsageJournal>> {
+        self.read(|reader| reader.records().all(&[layout::JOURNAL]))
+    }
+
+    /// Adds to each of these regions the times whose usage the totals may lack.
+    pub(crate) fn add_gaps(&self, regions: &mut [tidegate_admin::read::RegionProgress], now_ms: u64) -> io::Result<()> {
+        for (name, gap) in self.journals()?.iter().flat_map(|journal| super::lost_journals::gaps(journal, now_ms)) {
+            if let Some(region) = regions.iter_mut().find(|region| region.region == name) {
+                region.gaps.push(gap);
+            }
+        }
+        Ok(())
+    }
+
     /// The regions whose totals a restore has moved to another region.
     pub(crate) fn renamed_regions(&self) -> io::Result<Vec<String>> {
         let mut regions = Vec::new();

@@ -44,6 +44,7 @@ impl Background<'_> {
         let dial = Arc::clone(&services.dial);
         passing_on.spawn("usage", usage::report(Arc::clone(shared), endpoints, dial, passing_on.shutdown().clone()));
         renewal::until_shutdown(tasks, "usage-import", usage::watch_import(Arc::clone(shared)));
+        renewal::until_shutdown(tasks, "usage-left-behind", usage::send_left_behind(Arc::clone(shared)));
         tasks.spawn("usage-resend", usage::resend_after_restore(Arc::clone(shared), tasks.shutdown().clone()));
         tasks.spawn("usage-settlements", usage::watch_settlements(Arc::clone(shared), tasks.shutdown().clone()));
         // Started before the first request, which then finds what was kept over a restart.

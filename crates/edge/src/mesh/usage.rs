@@ -2,6 +2,7 @@
 
 mod backfill;
 mod import;
+mod left_behind;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,13 +17,14 @@ use tonic::Status;
 pub(crate) use backfill::resend_after_restore;
 pub(crate) use import::watch_import;
 pub use import::{RedisImport, import_from_redis};
+pub(crate) use left_behind::send_left_behind;
 
 use super::control_link::Nodes;
 use crate::config::ControlEndpoint;
 use crate::shared::Shared;
 use crate::spend::mesh_totals::MeshTotals;
 
-/// Sends batches until the stop is requested, and then until the last one is acknowledged. The caller bounds that time.
+/// Sends batches until the stop is requested, and then until the last one is acknowledged or left in Redis. The caller bounds that time.
 pub(crate) async fn report(shared: Arc<Shared>, endpoints: Vec<ControlEndpoint>, dial: Arc<dyn Dial>, stop: Shutdown) {
     let Some(totals) = &shared.spend.mesh_totals else { return };
     let nodes = Nodes::new(endpoints, &shared.region, fastrand::u64(..));
@@ -36,11 +38,20 @@ pub(crate) async fn report(shared: Arc<Shared>, endpoints: Vec<ControlEndpoint>,
     while !totals.unsent().next().is_empty() {
         // A batch without usage only says that this edge has stopped, which is not worth waiting for.
         let is_saved = totals.unsent().is_saved();
-        let sent = timeout(if is_saved { LAST_WORD } else { UPLOAD_TIMEOUT }, sender.send()).await;
-        if !matches!(sent, Ok(Ok(()))) {
-            if is_saved {
-                return;
-            }
+        let region = shared.spend.totals.region();
+        let longest = if is_saved || region.is_some() { LAST_WORD } else { UPLOAD_TIMEOUT };
+        if matches!(timeout(longest, sender.send()).await, Ok(Ok(()))) {
+            continue;
+        }
+        // This edge's disk may end with it.
+        let batches = totals.unsent().all();
+        if let Some(region) = region
+            && matches!(timeout(LAST_WORD, region.leave(&batches)).await, Ok(Ok(())))
+        {
+            totals.unsent().hand_over(batches.len());
+        } else if is_saved {
+            return;
+        } else {
             sender.connect();
             sleep(STOPPING_PAUSE).await;
         }

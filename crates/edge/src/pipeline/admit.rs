@@ -15,7 +15,7 @@ use std::sync::Arc;
 use tidegate_guardrails::Direction;
 use tidegate_http::Fields;
 use tidegate_runtime::client_address::ClientAddress;
-use tidegate_wire::{Call, Texts};
+use tidegate_wire::{Call, ErrorType, Texts};
 
 use super::guarding::Guard;
 use super::user::{end_user, own_account};
@@ -83,7 +83,10 @@ pub(crate) struct Admitted<Route> {
 #[inline]
 pub(crate) async fn admit<R: Admissible>(request: &mut R) -> Result<Admitted<R::Route>, R::Error> {
     request.apply_policy()?;
-    let Subject { principal, account, .. } = request.subject();
+    let Subject { worker, principal, account, .. } = request.subject();
+    if worker.shared.spend.ledger.is_unwritable() && account.limits.as_ref().is_some_and(|limits| limits.has_spend_limit()) {
+        return Err(cannot_record().into());
+    }
     let scanned = if account.rules.is_some() || principal.is_person() { Box::pin(before_limits(request)).await? } else { None };
     let mut held = request.reserve().await?;
     let route = request.route()?;
@@ -93,6 +96,14 @@ pub(crate) async fn admit<R: Admissible>(request: &mut R) -> Result<Admitted<R::
         Some(scanned) => Some(Box::pin(after_limits(request, scanned)).await.inspect_err(|_| held.settle_as_request())?),
     };
     Ok(Admitted { permit: Permit(()), route, held, guard })
+}
+
+/// A restart would give its budget back what it spends now.
+#[cold]
+fn cannot_record() -> EdgeError {
+    let message =
+        "This gateway cannot record usage at the moment, so it serves no API key that has a budget or credits. Try again shortly.";
+    EdgeError::Policy { error_type: ErrorType::ProviderOverloaded, reason: "ledger_unavailable", message: message.to_owned() }
 }
 
 type Scanned = (Box<Guard>, Box<Texts>);

@@ -5,8 +5,7 @@
 //! after its record was written, so that a crash in between is settled by the next start and not forgotten.
 //!
 //! When the disk takes nothing, up to 16 MiB of entries wait in memory and are tried again; then the batches fill (65 536 notes in all), then
-//! notes are lost and counted in `tidegate_ledger_dropped_total`. No request waits or is rejected because of this. Reservations are settled all
-//! the same, so that quotas stay right while records are lost.
+//! notes are lost and counted in `tidegate_ledger_dropped_total`. Requests with a budget or credits are rejected meanwhile, and no others.
 
 mod batch;
 mod feed;
@@ -232,6 +231,12 @@ impl Ledger {
     /// The destinations that records do not reach at the moment; the records wait.
     pub(crate) fn failing(&self) -> Vec<Destination> {
         self.progress.failing()
+    }
+
+    /// See [`Progress::is_unwritable`].
+    #[inline]
+    pub(crate) fn is_unwritable(&self) -> bool {
+        self.progress.is_unwritable()
     }
 
     /// Notes that records do not reach a destination, or do again.

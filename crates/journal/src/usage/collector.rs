@@ -11,16 +11,17 @@ use bytes::Bytes;
 use prost::Message;
 use tidegate_ledger::{Generation, Period, RetentionClock, Row};
 use tidegate_proto::v1::journal_entry::Entry;
-use tidegate_proto::v1::{GenerationRecord, JournalEntry, UsageBatch, UsageEdge, UsageRows};
+use tidegate_proto::v1::{GenerationRecord, JournalEntry, UsageBatch, UsageEdge, UsageJournal, UsageRows};
 use tidegate_runtime::Clock;
 
 use super::outbox::{self, Outbox};
+use super::running::Running;
 use super::{BATCH_ROWS, Import, Phase, Unsent, batches_of, new_source};
 use crate::frame::{self, Frame};
 use crate::metrics::LedgerMetrics;
 use crate::progress::{Destination, Progress};
 use crate::segment::{self, Position};
-use crate::tail::{Tail, Tailed};
+use crate::tail::Tail;
 use crate::totals::OwnTotals;
 
 /// What the thread works with.
@@ -74,6 +75,11 @@ struct Journal {
     tail: Tail,
     outbox: Outbox,
     read: Position,
+    id: String,
+    running: Running,
+    /// How many entries were dropped, and between which times.
+    dropped: u64,
+    dropped_ms: [u64; 2],
 }
 
 impl Collector {
@@ -126,7 +132,8 @@ impl Collector {
                 let mut state = self.unsent.state.lock();
                 waiting.into_iter().for_each(|entry| state.enqueue(entry.batches, Some(entry.number)));
                 let tail = Tail::new(directory.to_owned(), Destination::Control.as_str(), outbox.position, Arc::clone(&self.progress));
-                Some(Journal { tail, read: outbox.position, outbox })
+                let id = segment::journal_id(directory)?;
+                Some(Journal { tail, read: outbox.position, outbox, id, running: Running::default(), dropped: 0, dropped_ms: [0; 2] })
             }
             None => {
                 let Some(rows) = self.unsent.inbox.lock().as_mut().map(|inbox| std::mem::take(&mut inbox.earlier)) else { return Ok(None) };
@@ -155,7 +162,9 @@ impl Collector {
 impl Run<'_> {
     /// Whether only a new record is urgent. With Redis, its loss is too.
     fn is_idle(&self) -> bool {
-        self.journal.is_some() && self.collector.start == Start::OwnTotals && self.records == 0
+        self.journal.as_ref().is_some_and(|journal| journal.running.is_empty())
+            && self.collector.start == Start::OwnTotals
+            && self.records == 0
     }
 
     fn round(&mut self, has_ended: bool) -> io::Result<()> {
@@ -163,6 +172,9 @@ impl Run<'_> {
         let now_ms = self.collector.clock.unix_millis();
         if !self.read()? {
             return Ok(());
+        }
+        if let Some(journal) = &mut self.journal {
+            journal.note_drops(self.collector.metrics.dropped_for_room(), self.until_ms, now_ms);
         }
         self.until_ms = now_ms;
         let (has_rows, is_waiting) = {
@@ -175,7 +187,9 @@ impl Run<'_> {
             (true, false) => after(SEAL_EVERY),
             (true, true) => after(SEAL_ANYWAY),
             (false, false) => {
-                after(HEARTBEAT)
+                let has_cost_more = unsent.reports_journal.load(Ordering::Relaxed)
+                    && self.journal.as_ref().is_some_and(|journal| journal.running.has_changed);
+                after(if has_cost_more { SEAL_EVERY } else { HEARTBEAT })
                     || self.was_unsettled != unsent.is_unsettled.load(Ordering::Relaxed)
                     || self.was_importing != (unsent.import() == Import::Due)
             }
@@ -252,6 +266,12 @@ impl Run<'_> {
                 unsettled,
                 importing,
             });
+            if let Some(journal) = self.journal.as_mut().filter(|_| unsent.reports_journal.load(Ordering::Relaxed)) {
+                let [dropped_from_ms, dropped_until_ms] = journal.dropped_ms;
+                let open = journal.running.pack()?;
+                last.journal =
+                    Some(UsageJournal { id: journal.id.clone(), open, dropped_from_ms, dropped_until_ms, ..UsageJournal::default() });
+            }
         }
         let entry = match self.journal.as_mut().filter(|_| !rows.is_empty()) {
             Some(journal) => Some(journal.outbox.append(journal.read, &batches).inspect(|_| journal.tail.done_until(journal.read))?),
@@ -279,9 +299,27 @@ impl Run<'_> {
 
 impl Journal {
     fn next_record(&mut self) -> io::Result<Option<GenerationRecord>> {
-        let Tailed::Record(record, until) = self.tail.next_record()? else { return Ok(None) };
-        self.read = until;
-        Ok(Some(*record))
+        while let Some(payload) = self.tail.next_payload()? {
+            match segment::decode(&payload) {
+                Some(Entry::Ended(record)) => {
+                    self.running.end(&record.id);
+                    self.read = self.tail.position();
+                    return Ok(Some(record));
+                }
+                Some(entry) => self.running.take(entry),
+                None => {}
+            }
+        }
+        Ok(None)
+    }
+
+    /// `dropped` counts all entries that found no room. The last look was at `before_ms`.
+    fn note_drops(&mut self, dropped: u64, before_ms: u64, now_ms: u64) {
+        if dropped > self.dropped {
+            let from_ms = if self.dropped == 0 { before_ms.max(1) } else { self.dropped_ms[0] };
+            self.dropped_ms = [from_ms, now_ms];
+            self.dropped = dropped;
+        }
     }
 }
 

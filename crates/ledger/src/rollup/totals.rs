@@ -122,6 +122,20 @@ impl UsageTotals {
         self
     }
 
+    /// Its amounts of money alone. Unlike counts, these can be negative, so [`Self::negated`] takes them back.
+    #[must_use]
+    pub fn money(mut self) -> Self {
+        self.combine(&Self::default(), |_, _| 0, |ours, _| ours);
+        self
+    }
+
+    /// The opposite of its amounts of money.
+    #[must_use]
+    pub fn negated(mut self) -> Self {
+        self.combine(&Self::default(), |_, _| 0, |ours, _| Money::ZERO - ours);
+        self
+    }
+
     fn combine(&mut self, other: &Self, count: impl Fn(u64, u64) -> u64, amount: impl Fn(Money, Money) -> Money) {
         let count = |ours: &mut u64, theirs: u64| *ours = count(*ours, theirs);
         count(&mut self.requests, other.requests);

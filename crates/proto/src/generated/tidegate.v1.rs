@@ -3126,7 +3126,7 @@ impl RollupPeriod {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct UsageEmpty {}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct UsageBatch {
     /// 16 random bytes that name the process which made the batch.
     #[prost(bytes = "bytes", tag = "1")]
@@ -3143,6 +3143,43 @@ pub struct UsageBatch {
     /// In a control node's log: when that node stored it, Unix milliseconds.
     #[prost(uint64, tag = "5")]
     pub stored_ms: u64,
+    /// Beside `edge`, from level 8 on: the state of that edge's journal.
+    #[prost(message, optional, tag = "6")]
+    pub journal: ::core::option::Option<UsageJournal>,
+    /// From control nodes: `rows` are this charge for a lost journal if `sequence` is 1, and take it back if it is 2.
+    #[prost(message, optional, tag = "7")]
+    pub charge: ::core::option::Option<UsageCharge>,
+}
+/// What control nodes need to know of an edge's journal in case it is lost.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct UsageJournal {
+    /// The same for as long as its directory lives.
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub edge: ::core::option::Option<UsageEdge>,
+    /// `UsageRows`, compressed with zstd: what its running requests have cost so far. Only money, so that it can be taken back.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub open: ::prost::bytes::Bytes,
+    /// Records were dropped between these times; Unix milliseconds, 0 if never.
+    #[prost(uint64, tag = "4")]
+    pub dropped_from_ms: u64,
+    #[prost(uint64, tag = "5")]
+    pub dropped_until_ms: u64,
+    /// In a control node's store: what was charged while the journal was silent.
+    #[prost(message, repeated, tag = "6")]
+    pub charges: ::prost::alloc::vec::Vec<UsageCharge>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UsageCharge {
+    #[prost(string, tag = "1")]
+    pub journal: ::prost::alloc::string::String,
+    /// That of the report whose running requests were charged.
+    #[prost(uint64, tag = "2")]
+    pub until_ms: u64,
+    /// As `UsageJournal.open`.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub rows: ::prost::bytes::Bytes,
 }
 /// How far an edge has reported.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -31,7 +31,7 @@ pub struct LedgerConfig {
     #[serde(skip)]
     pub default_problem: Option<String>,
     /// Require a writable journal. If `true`, `/readyz` fails while the journal cannot be written, as on a full disk. If `false`, the edge keeps
-    /// serving, and records that do not fit in memory are dropped and counted.
+    /// serving keys without a budget or credits, and records that do not fit in memory are dropped and counted.
     pub required: bool,
     /// Size at which a new journal segment starts.
     #[serde(with = "As::<Size>")]

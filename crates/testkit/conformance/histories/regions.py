@@ -46,7 +46,7 @@ class Regions:
                 "runtime": {"workers": 1},
                 "control": {"name": name, "state_dir": f"{name}-state", "endpoints": [f"http://{self.address('sync')}"]},
                 "ledger": {"directory": name},
-                "quota": {"redis": {"address": self.address(f"redis-{name[:2]}"), "call_timeout": "1s"}},
+                "quota": {"redis": {"address": self.address(f"redis-{name[:2]}")}},
             }
             self.start_node("edge", name, settings)
         self.apply(config)
@@ -67,6 +67,11 @@ class Regions:
         self.processes[name].stop()
         self.start(name, str(find_binary()), "edge", "--config", f"{name}.yaml")
         self.await_response(name, f"{name} operations", "/readyz")
+
+    def restart_control(self) -> None:
+        self.processes["control"].stop()
+        self.start("control", str(find_binary()), "control", "--config", "control.yaml")
+        self.await_response("control", "admin", "/admin/v1/usage")
 
     def close(self) -> None:
         for process in self.processes.values():

@@ -166,7 +166,7 @@ fn problems(edge: &EdgeStatus) -> Vec<String> {
     }
     problems.extend(edge.ledger.failing.iter().map(|receiver| {
         let what = match receiver.as_str() {
-            "journal" => "the journal cannot be written: records wait in memory",
+            "journal" => "the journal cannot be written: records wait in memory, and keys with a budget or credits get 503",
             "region" => "records do not reach the region's ledger: they wait in the journal",
             "control" => "usage does not reach the control plane: it waits on this edge, and is lost with it",
             "files" => "records cannot be exported to files: they wait in the journal",

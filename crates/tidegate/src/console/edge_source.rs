@@ -171,6 +171,7 @@ impl Source for StandaloneSource {
                 complete_until: None,
                 edges_behind: Vec::new(),
                 importing: false,
+                gaps: Vec::new(),
             }])
         })
     }

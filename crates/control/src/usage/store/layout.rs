@@ -15,6 +15,7 @@ pub(super) const HEAD: &[u8] = b"#";
 pub(super) const EDGE: u8 = b'e';
 /// Before the key of a row: the largest counts that were imported for it from Redis.
 pub(super) const IMPORTED: u8 = b'i';
+pub(super) const JOURNAL: u8 = b'j';
 const LOG: u8 = b'l';
 pub(super) const NAME: u8 = b'n';
 const RENAMED: u8 = b'r';
@@ -37,6 +38,10 @@ pub(super) fn name_key(id: &str) -> Vec<u8> {
 
 pub(super) fn edge_key(edge: &UsageEdge) -> Vec<u8> {
     [&[EDGE], edge.region.as_bytes(), &[END], edge.name.as_bytes()].concat()
+}
+
+pub(super) fn journal_key(id: &str) -> Vec<u8> {
+    [&[JOURNAL], id.as_bytes()].concat()
 }
 
 pub(super) fn renamed_key(region: &str) -> Vec<u8> {

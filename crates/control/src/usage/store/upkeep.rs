@@ -5,11 +5,12 @@ use std::io;
 use tidegate_history::totals::keys::List;
 use tidegate_history::totals::{Series, Writer};
 use tidegate_ledger::{Period, Retention};
-use tidegate_proto::v1::{UsageEdge, UsageLogPosition};
+use tidegate_proto::v1::{UsageEdge, UsageJournal, UsageLogPosition};
 
 use super::files::Files;
 use super::layout;
 use super::write::{self, OpenStore};
+use crate::usage::lost_journals;
 
 /// What one round goes by.
 pub(in crate::usage) struct Upkeep {
@@ -41,6 +42,11 @@ impl Upkeep {
             for edge in writer.records().all::<UsageEdge>(&[layout::EDGE])? {
                 if self.now_ms.saturating_sub(edge.until_ms) > EDGE_KEPT_MS {
                     writer.remove(&layout::edge_key(&edge))?;
+                }
+            }
+            for journal in writer.records().all::<UsageJournal>(&[layout::JOURNAL])? {
+                if lost_journals::has_expired(&journal, self.now_ms) {
+                    writer.remove(&layout::journal_key(&journal.id))?;
                 }
             }
             writer.retain(self.retention, self.now_ms);

@@ -7,12 +7,13 @@ use prost::Message;
 use tidegate_history::totals::keys::{Format, List};
 use tidegate_history::totals::{Feed, Records, Staged, Totals, Writer};
 use tidegate_ledger::{Facet, Period, Row, UsageTotals};
-use tidegate_proto::v1::{RollupRow, UsageBatch, UsageEdge, UsageErasure, UsageRows};
+use tidegate_proto::v1::{RollupRow, UsageBatch, UsageEdge, UsageErasure, UsageJournal, UsageRows};
 use tidegate_proto::{RowList, totals_in};
 
 use super::files::Files;
 use super::layout;
 use super::rollback::RollbackFile;
+use crate::usage::lost_journals;
 
 pub(super) struct OpenStore {
     pub(super) totals: Arc<Totals>,
@@ -138,6 +139,12 @@ fn add(writer: &mut Writer<'_>, batch: &UsageBatch) -> io::Result<UsageRows> {
         if writer.records().get::<UsageEdge>(&key)?.is_none_or(is_outdated) {
             writer.put(&key, &edge.encode_to_vec())?;
         }
+    }
+    if let Some(id) = lost_journals::journal_of(batch) {
+        let key = layout::journal_key(id);
+        let mut journal = writer.records().get(&key)?.unwrap_or_else(|| UsageJournal { id: id.to_owned(), ..UsageJournal::default() });
+        lost_journals::update(&mut journal, batch);
+        writer.put(&key, &journal.encode_to_vec())?;
     }
 
     let records = writer.records();

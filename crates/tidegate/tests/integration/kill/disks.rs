@@ -9,7 +9,7 @@ use serde_json::Value;
 use tidegate_provider_sim::{Sim, SimSpec};
 use tidegate_testkit::SmallDisk;
 
-use super::{Edge, ask, config, found, get};
+use super::{Edge, KEY, config, found, get, send};
 
 const INSIDE: &str = "TIDEGATE_TEST_HAS_ITS_OWN_MOUNTS";
 
@@ -30,11 +30,17 @@ fn has_its_own_mounts(test: &str) -> bool {
     false
 }
 
-fn served(edge: &Edge) -> bool {
+fn response_to(edge: &Edge, key: &str) -> String {
     let mut response = String::new();
-    ask(edge, false).read_to_string(&mut response).unwrap();
-    response.starts_with("HTTP/1.1 200")
+    send(edge, key, false, 3_000).read_to_string(&mut response).unwrap();
+    response
 }
+
+fn served(edge: &Edge, key: &str) -> bool {
+    response_to(edge, key).starts_with("HTTP/1.1 200")
+}
+
+const WITHOUT_BUDGET: &str = "a-key-without-a-budget";
 
 #[test]
 fn an_edge_serves_on_without_room_and_keeps_its_ledger_when_there_is_some() {
@@ -50,20 +56,23 @@ fn an_edge_serves_on_without_room_and_keeps_its_ledger_when_there_is_some() {
     let path = directory.path().join("tidegate.yaml");
     let log = mounted.join("access.log");
     let text = config(&mounted, &sim, None, "").replace("ledger: {", "ledger: {required: true, ");
+    let text = text.replace("keys:\n", &format!("keys:\n  free: {{digest: \"blake3:{}\"}}\n", blake3::hash(WITHOUT_BUDGET.as_bytes())));
     std::fs::write(&path, format!("{text}access_log: \"file:{}\"\n", log.display())).unwrap();
     let ready = |edge: &Edge| get(edge.operations, "/readyz", "").starts_with("HTTP/1.1 200");
 
     let mut edge = Edge::start(&path);
     found(|| ready(&edge).then_some(()));
-    assert!(served(&edge));
+    assert!(served(&edge, KEY));
     found(|| std::fs::read_to_string(&log).unwrap().ends_with('\n').then_some(()));
     disk.fill("else", 0);
     let mut requests = 1;
-    // The last page of each file still has room.
     while ready(&edge) {
-        assert!(served(&edge), "request {requests}");
+        assert!(served(&edge, WITHOUT_BUDGET), "request {requests}");
         requests += 1;
     }
+    assert!(requests > 200, "the journal's reserve has taken only {requests}");
+    let rejected = response_to(&edge, KEY);
+    assert!(rejected.starts_with("HTTP/1.1 503") && rejected.contains("ledger_unavailable"), "{rejected}");
     found(|| edge.process.log().contains("lines of the access log are lost").then_some(()));
     let (code, status) = edge.status();
     assert!(code == Some(1) && status.contains("`ledger.required`") && status.contains(mounted.to_str().unwrap()), "{status}");
@@ -73,10 +82,10 @@ fn an_edge_serves_on_without_room_and_keeps_its_ledger_when_there_is_some() {
     let edge = Edge::start(&path);
     assert!(edge.process.log().contains("make room on its disk"), "{}", edge.process.log());
     assert!(!ready(&edge), "{}", edge.process.log());
-    assert!(served(&edge));
+    assert!(served(&edge, WITHOUT_BUDGET));
     disk.remove("else");
     found(|| ready(&edge).then_some(()));
-    assert!(served(&edge));
+    assert!(served(&edge, KEY));
     found(|| std::fs::read_to_string(&log).unwrap().ends_with('\n').then_some(()));
     let lines = std::fs::read_to_string(&log).unwrap();
     let torn = lines.lines().filter(|line| serde_json::from_str::<Value>(line).is_err()).count();

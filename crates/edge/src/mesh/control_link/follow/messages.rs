@@ -113,9 +113,13 @@ impl Link {
         }
     }
 
+    /// A cluster has one from feature level 8 on.
     pub(super) fn learn_budget_key(&self, key: &[u8]) {
-        if let Ok(key) = key.try_into() {
-            self.shared().spend.ledger.totals().set_budget_key(key);
+        let Ok(key) = key.try_into() else { return };
+        let spend = &self.shared().spend;
+        spend.ledger.totals().set_budget_key(key);
+        if let Some(totals) = &spend.mesh_totals {
+            totals.unsent().set_reports_journal();
         }
     }
 
