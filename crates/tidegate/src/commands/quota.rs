@@ -214,7 +214,7 @@ fn counted(dimension: Dimension) -> &'static str {
         Dimension::Concurrent => "A slot is held while a request runs. The slots of an edge that dies are free after 60 s.",
         Dimension::Spend(_) => {
             "An estimate is held when a request begins and replaced by the exact charge when it ends. Credits hold the most that the request \
-             can cost, and so does the last tenth of a budget if the request has `max_tokens`."
+             can cost, and so does a budget for the requests of a burst."
         }
         Dimension::FreeRequestsPerDay => "Each request to a model without a price takes one, until midnight.",
     }

@@ -9,6 +9,7 @@ fn check(more: Value) -> String {
     let provider = json!({ "base_url": "https://models.test/v1", "credentials": ["none"] });
     let mut file = json!({
         "defaults": { "anonymous": true },
+        "ledger": { "in_memory": true },
         "providers": { "a": provider, "b": provider },
         "models": { "test/one": {} },
         "endpoints": [endpoint("a", true)],
@@ -50,7 +51,13 @@ fn it_names_only_the_changes_of_this_release_that_apply() {
         (preferring(json!({ "order": ["b"] })), None),
         (preferring(json!({ "ignore": ["a"] })), None),
         (preferring(json!({ "order": ["b"], "allow_fallbacks": false })), Some("now binds in `defaults`")),
-        (json!({ "organisations": { "acme": { "limits": [{ "spend_per_day": 1, "model": "one" }] } } }), Some("a restriction now binds")),
+        (
+            json!({ "organisations": { "acme": { "limits": [{ "spend_per_day": 1, "model": "one", "global": false }] } } }),
+            Some("a restriction now binds"),
+        ),
+        (json!({ "organisations": { "acme": { "limits": [{ "spend_per_day": 1 }] } } }), Some("share each budget")),
+        (json!({ "organisations": { "acme": { "limits": [{ "spend_per_day": 1, "global": true }] } } }), None),
+        (json!({ "ledger": {} }), Some("in its user's data directory")),
         (guarded("both"), Some("scan attached text files")),
         (guarded("responses"), None),
         (json!({ "role_bindings": { "sre": { "role": "viewer", "groups": ["sre"] } } }), Some("a personal key stops")),
