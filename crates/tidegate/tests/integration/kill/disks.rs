@@ -52,7 +52,9 @@ fn an_edge_serves_on_without_room_and_keeps_its_ledger_when_there_is_some() {
     let sim = Sim::start(SimSpec::default()).unwrap();
     let directory = tempfile::tempdir().unwrap();
     let mounted = directory.path().join("disk");
-    let disk = SmallDisk::mount(mounted.to_str().unwrap(), 1).unwrap();
+    let disk = SmallDisk::mount(mounted.to_str().unwrap(), 32).unwrap();
+    // The journal's reserve is half of what is free.
+    disk.fill("most", 1 << 20);
     let path = directory.path().join("tidegate.yaml");
     let log = mounted.join("access.log");
     let text = config(&mounted, &sim, None, "").replace("ledger: {", "ledger: {required: true, ");
@@ -83,7 +85,7 @@ fn an_edge_serves_on_without_room_and_keeps_its_ledger_when_there_is_some() {
     assert!(edge.process.log().contains("make room on its disk"), "{}", edge.process.log());
     assert!(!ready(&edge), "{}", edge.process.log());
     assert!(served(&edge, WITHOUT_BUDGET));
-    disk.remove("else");
+    disk.remove("most");
     found(|| ready(&edge).then_some(()));
     assert!(served(&edge, KEY));
     found(|| std::fs::read_to_string(&log).unwrap().ends_with('\n').then_some(()));
