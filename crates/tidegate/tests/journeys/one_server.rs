@@ -54,11 +54,11 @@ async fn a_budget_is_used_up_and_stops_only_its_own_key() {
             break;
         }
         let cost = served(response).json()["usage"]["cost"].as_f64().unwrap();
+        assert!(cost > 0.0 && spent < BUDGET, "a request of ${cost} was served after ${spent} of ${BUDGET}");
         spent += cost;
-        assert!(cost > 0.0 && spent <= BUDGET, "${spent} of ${BUDGET} are spent, ${cost} by the last request");
-        until("the charge", async || (BUDGET - spent - remaining(&client).await).abs() < ROUNDING).await;
+        until("the charge", async || ((BUDGET - spent).max(0.0) - remaining(&client).await).abs() < ROUNDING).await;
     }
-    assert!(spent >= 0.9 * BUDGET, "rejected after ${spent} of ${BUDGET}");
+    assert!(spent >= BUDGET - ROUNDING, "rejected after ${spent} of ${BUDGET}");
     served(server.client(&machine.run("keys create --name second --policy policy.json")).post(CHAT, &chat(false)).await);
 }
 
