@@ -65,7 +65,10 @@ export class Sandbox {
   async start(command, options, isReady) {
     const log = this.path(`${this.#running.length}.log`);
     const output = openSync(log, "w");
-    const child = spawn(command, options, { env: { XDG_DATA_HOME: this.path("data-home"), ...ENVIRONMENT }, stdio: ["ignore", output, output] });
+    const child = spawn(command, options, {
+      env: { XDG_DATA_HOME: this.path("data-home"), ...ENVIRONMENT },
+      stdio: ["ignore", output, output],
+    });
     const logEnd = () => readFileSync(log, "utf8").slice(-4000);
     const ended = once(child, "exit");
     const stop = async (signal) => {

@@ -7,7 +7,7 @@ import uuid
 from contextlib import closing
 from dataclasses import dataclass, field
 
-from caching_vendor import CLAUDE, GPT, CachingVendor, Turn
+from caching_vendor import GPT, CachingVendor, Turn
 from regions import Regions
 
 from server import ViolationError, wait_until

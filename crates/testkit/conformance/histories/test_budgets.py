@@ -34,7 +34,9 @@ class Company:
         url = self.vendor.url
         self.daily = {"per_user": True, "utc_offset_minutes": offset_for_midnight_in(720)}
         self.limits = {
-            f"{reach}-{dollars}": self.daily | {"spend_per_day": dollars, "max_grant": 100} | ({"global": False} if reach == "regional" else {})
+            f"{reach}-{dollars}": self.daily
+            | {"spend_per_day": dollars, "max_grant": 100}
+            | ({"global": False} if reach == "regional" else {})
             for reach in ("regional", "global", "changing")
             for dollars in (1, 5, 30)
         }
