@@ -4,6 +4,7 @@
 //! requests always run on it, and each one that ends near its estimate lets one more. The others reserve their worst case, or wait here.
 
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use tidegate_quota::Usage;
@@ -27,6 +28,21 @@ struct Window {
     /// So many may do that beyond [`ALWAYS`]. Never more than run, so that a quiet client has earned nothing for its next burst.
     earned: f32,
     waiting: u32,
+    /// In micro-dollars: what those on their likely cost have reserved, and what the last request to end has cost.
+    reserved: u64,
+    last_cost: u64,
+    /// Those that have ended since `ended_since`, and in the [`SETTLED_WITHIN`] before that.
+    ended: [Ended; 2],
+    ended_since: Option<Instant>,
+    /// All places were taken, and the estimates have not proven right since.
+    is_burst: bool,
+}
+
+/// Sums of requests that have run on their likely cost, in micro-dollars.
+#[derive(Debug, Clone, Copy, Default)]
+struct Ended {
+    reserved: u64,
+    cost: u64,
 }
 
 /// A running request. Dropping it ends the request without earning anything.
@@ -34,20 +50,32 @@ pub(crate) struct Running {
     of: Arc<Earned>,
     is_on_estimate: bool,
     /// In micro-dollars.
-    pub(crate) likely_cost: u64,
-    /// Its cost over its likely cost, once that is known.
-    overrun: Option<f32>,
+    likely_cost: u64,
+    /// Once it is known.
+    cost: Option<u64>,
 }
 
 /// A waiting request.
 pub(crate) struct Waiting<'a>(&'a Arc<Earned>);
 
 impl Earned {
-    /// Starts a request on its likely cost, if there is room and no other one waits for that.
+    /// Starts a request on its likely cost, if there is room, no other one waits for that, and no burst has just proven it wrong.
     #[inline]
     pub(crate) fn on_estimate(self: &Arc<Self>) -> Option<Running> {
         let mut window = self.window.lock();
-        (window.waiting == 0 && window.begin_on_estimate()).then(|| self.running(true))
+        if window.waiting > 0 || !window.has_room() {
+            return None;
+        }
+        if window.is_burst {
+            // A late request of a burst must not take the place of one that has just cost far more than its estimate.
+            let Ended { reserved, cost } = window.lately(Instant::now());
+            if cost / 2 > reserved {
+                return None;
+            }
+            window.is_burst = false;
+        }
+        window.begin_on_estimate();
+        Some(self.running(true))
     }
 
     /// Starts a request that has reserved its worst case.
@@ -62,7 +90,7 @@ impl Earned {
     }
 
     fn running(self: &Arc<Self>, is_on_estimate: bool) -> Running {
-        Running { of: Arc::clone(self), is_on_estimate, likely_cost: 0, overrun: None }
+        Running { of: Arc::clone(self), is_on_estimate, likely_cost: 0, cost: None }
     }
 }
 
@@ -72,10 +100,16 @@ impl<'a> Waiting<'a> {
         self.0.line.lock().await
     }
 
-    /// As [`Earned::on_estimate`], for the first in the line.
-    pub(crate) fn on_estimate(&self) -> Option<Running> {
-        let has_begun = self.0.window.lock().begin_on_estimate();
-        has_begun.then(|| self.0.running(true))
+    /// If the first in the line may start on its likely cost: the micro-dollars that other requests have probably cost, and that no budget counts yet.
+    pub(crate) fn uncounted_if_room(&self) -> Option<u64> {
+        let mut window = self.0.window.lock();
+        window.has_room().then(|| window.uncounted(Instant::now()))
+    }
+
+    /// Starts the first in the line on its likely cost.
+    pub(crate) fn on_estimate(&self) -> Running {
+        self.0.window.lock().begin_on_estimate();
+        self.0.running(true)
     }
 
     /// Waits until a running request has ended, perhaps before this call.
@@ -91,10 +125,18 @@ impl Drop for Waiting<'_> {
 }
 
 impl Running {
+    /// Notes what it has reserved, in micro-dollars.
+    pub(crate) fn reserved(&mut self, likely_cost: u64) {
+        self.likely_cost = likely_cost;
+        if self.is_on_estimate {
+            self.of.window.lock().reserved += likely_cost;
+        }
+    }
+
     /// Ends it. A request without output, as in a provider's outage, says nothing of the estimate.
     pub(crate) fn end(mut self, used: &Usage) {
         if used.output_tokens > 0 {
-            self.overrun = Some(used.micro_dollars as f32 / self.likely_cost.max(1) as f32);
+            self.cost = Some(used.micro_dollars);
         }
     }
 }
@@ -103,8 +145,15 @@ impl Drop for Running {
     fn drop(&mut self) {
         let mut window = self.of.window.lock();
         window.running -= 1;
-        window.on_estimate -= u32::from(self.is_on_estimate);
-        window.learn(self.overrun);
+        window.last_cost = self.cost.unwrap_or(window.last_cost);
+        if self.is_on_estimate {
+            window.on_estimate -= 1;
+            window.reserved -= self.likely_cost;
+            if let Some(cost) = self.cost.filter(|_| window.is_burst) {
+                window.note_ended(Ended { reserved: self.likely_cost, cost }, Instant::now());
+            }
+        }
+        window.learn(self.cost.map(|cost| cost as f32 / self.likely_cost.max(1) as f32));
         if window.waiting > 0 {
             self.of.ended.notify_one();
         }
@@ -112,13 +161,35 @@ impl Drop for Running {
 }
 
 impl Window {
-    fn begin_on_estimate(&mut self) -> bool {
-        let has_room = self.on_estimate < ALWAYS + self.earned as u32;
-        if has_room {
-            self.on_estimate += 1;
-            self.running += 1;
+    fn has_room(&self) -> bool {
+        self.on_estimate < ALWAYS + self.earned as u32
+    }
+
+    fn begin_on_estimate(&mut self) {
+        self.on_estimate += 1;
+        self.running += 1;
+        self.is_burst |= !self.has_room();
+    }
+
+    /// Running requests may be like the last one that has ended, and the cost of ended ones takes a moment to reach the counters.
+    fn uncounted(&mut self, now: Instant) -> u64 {
+        let Ended { reserved, cost } = self.lately(now);
+        let of_running = self.last_cost.saturating_mul(self.on_estimate.into()).saturating_sub(self.reserved);
+        of_running.saturating_add(cost.saturating_sub(reserved))
+    }
+
+    fn lately(&mut self, now: Instant) -> Ended {
+        self.note_ended(Ended::default(), now);
+        self.ended[0].and(self.ended[1])
+    }
+
+    fn note_ended(&mut self, one: Ended, now: Instant) {
+        let age = now.duration_since(*self.ended_since.get_or_insert(now));
+        if age >= SETTLED_WITHIN {
+            self.ended = [Ended::default(), if age < 2 * SETTLED_WITHIN { self.ended[0] } else { Ended::default() }];
+            self.ended_since = Some(now);
         }
-        has_room
+        self.ended[0] = self.ended[0].and(one);
     }
 
     /// A request within its estimate earns one more, and one of 3 times the cost takes one away. So right estimates earn, however much single
@@ -129,8 +200,16 @@ impl Window {
     }
 }
 
+impl Ended {
+    fn and(self, other: Self) -> Self {
+        Self { reserved: self.reserved.saturating_add(other.reserved), cost: self.cost.saturating_add(other.cost) }
+    }
+}
+
 /// An agent, its six subagents, and a call beside them.
 pub(crate) const ALWAYS: u32 = 8;
+/// By then, Redis and other regions know what a request has cost.
+const SETTLED_WITHIN: Duration = Duration::from_secs(3);
 
 #[cfg(test)]
 mod tests {
@@ -138,9 +217,10 @@ mod tests {
 
     /// As many as may start on a likely cost of 100.
     fn fill(earned: &Arc<Earned>) -> Vec<Running> {
-        let mut all: Vec<Running> = std::iter::from_fn(|| earned.on_estimate()).collect();
+        let waiting = earned.wait();
+        let mut all: Vec<Running> = std::iter::from_fn(|| waiting.uncounted_if_room().map(|_| waiting.on_estimate())).collect();
         for running in &mut all {
-            running.likely_cost = 100;
+            running.reserved(100);
         }
         all
     }
@@ -169,6 +249,29 @@ mod tests {
     }
 
     #[test]
+    fn what_wrong_estimates_hide_is_uncounted_until_it_is_settled() {
+        for (used, at_once, later) in [(1_000, 8 * 900, 7 * 900), (100, 0, 0)] {
+            let earned = Arc::<Earned>::default();
+            let mut running = fill(&earned);
+            running.remove(0).end(&cost(used));
+            let mut window = earned.window.lock();
+            assert_eq!(window.uncounted(Instant::now()), at_once);
+            assert_eq!(window.uncounted(Instant::now() + 2 * SETTLED_WITHIN), later);
+        }
+    }
+
+    #[test]
+    fn only_a_burst_that_has_cost_too_much_makes_the_next_request_take_its_turn() {
+        for (at_once, used, starts) in [(8, 1_000, false), (8, 150, true), (7, 1_000, true)] {
+            let earned = Arc::<Earned>::default();
+            let mut running: Vec<Running> = (0..at_once).filter_map(|_| earned.on_estimate()).collect();
+            running[0].reserved(100);
+            running.remove(0).end(&cost(used));
+            assert_eq!(earned.on_estimate().is_some(), starts, "{at_once}, {used}");
+        }
+    }
+
+    #[test]
     fn a_client_that_has_chatted_has_earned_nothing_for_a_burst() {
         let earned = Arc::<Earned>::default();
         for _ in 0..100 {
@@ -184,7 +287,7 @@ mod tests {
         let earned = Arc::<Earned>::default();
         let waiting = earned.wait();
         assert!(earned.on_estimate().is_none());
-        assert!(waiting.on_estimate().is_some());
+        assert_eq!(waiting.uncounted_if_room(), Some(0));
         drop(waiting);
         assert!(earned.on_estimate().is_some());
     }

@@ -137,7 +137,12 @@ pub enum Basis {
     /// The likely one.
     #[default]
     Likely,
-    /// The likely one with its padding. Such a request does not wait for a postpaid budget: its caller may soon let it run on its likely cost.
+    /// The likely one, if more is left. Such a request does not wait for a postpaid budget: its caller asks again.
+    LikelyBeside {
+        /// So many micro-dollars must be left beside it.
+        margin: u64,
+    },
+    /// The same for the likely one with its padding.
     WorstCase {
         /// So many micro-dollars must be left beside it.
         margin: u64,

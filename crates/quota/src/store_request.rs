@@ -231,11 +231,13 @@ impl<'a> Row<'a> {
     #[inline]
     fn with_basis(mut self, request: &ReserveRequest<'_>) -> Self {
         let limit = &self.bucket.limit;
-        if let Basis::WorstCase { margin } = request.terms.basis
-            && limit.is_postpaid_budget()
-            && !limit.shadow
-        {
-            self.needed = Rule::countable(self.least.saturating_add(request.estimate.padding));
+        let (padding, margin) = match request.terms.basis {
+            Basis::Likely => return self,
+            Basis::LikelyBeside { margin } => (0, margin),
+            Basis::WorstCase { margin } => (request.estimate.padding, margin),
+        };
+        if limit.is_postpaid_budget() && !limit.shadow {
+            self.needed = Rule::countable(self.least.saturating_add(padding));
             self.margin = Rule::countable(margin);
         }
         self

@@ -36,7 +36,9 @@ class Person:
 
     def await_count(self, least: float = 0.999, most: float = 1.001, edge: str = "eu-1") -> None:
         """Waits until their budget counts the invoice, within these factors."""
-        wait_until("charge", lambda: not least <= self.counted(edge) / self.billed() <= most and (self.counted(edge), self.billed()), 20)
+        # What remains of a spent budget is 0.
+        billed = min(self.billed(), self.budget)
+        wait_until("charge", lambda: not least <= self.counted(edge) / billed <= most and (self.counted(edge), billed), 20)
 
 
 class Agent:

@@ -113,7 +113,7 @@ async fn a_thousand_at_once_over_four_edges_cannot_outrun_a_budget_for_ten() {
     until("what was spent to be settled", || async {
         let data = edges[0].get("/v1/key").await.json()["data"].clone();
         let left = Money::parse_usd(&data["limit_remaining"].to_string()).expect("an amount");
-        left == Money::from_picodollars(i128::from(budget) * 1_000_000) - spent
+        left == (Money::from_picodollars(i128::from(budget) * 1_000_000) - spent).max(Money::ZERO)
     })
     .await;
     for mesh in edges {

@@ -35,7 +35,7 @@ impl ReservationGuard {
     }
 
     pub(super) fn earning(mut self, mut running: Running, estimate: &Estimate) -> Self {
-        running.likely_cost = estimate.usage.micro_dollars;
+        running.reserved(estimate.usage.micro_dollars);
         self.running = Some(running);
         self
     }

@@ -48,6 +48,7 @@ async fn each_counter_decides_what_it_reserves_and_whether_a_rejection_is_final(
     let worst = |margin| Basis::WorstCase { margin };
     for (funding, basis, spent, expected) in [
         (Funding::Postpaid, Basis::Likely, 0, [Ok(10), Ok(10)]),
+        (Funding::Postpaid, Basis::LikelyBeside { margin: 985 }, 0, [Ok(10), Err(true)]),
         (Funding::Postpaid, Basis::Likely, 985, [Ok(10), Err(true)]),
         (Funding::Postpaid, Basis::Likely, 995, [Err(false), Err(false)]),
         (Funding::Postpaid, worst(0), 940, [Ok(30), Ok(30)]),
