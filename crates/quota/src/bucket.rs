@@ -115,10 +115,15 @@ impl Bucket {
         match self.share() {
             None => {
                 let elsewhere = self.share.as_ref().map_or(0, |share| share.in_ledger(|| self.period_start(now)));
-                Allowance { amount: self.limit.amount.saturating_sub(elsewhere), floor: None }
+                Allowance::beside(&self.limit, elsewhere, None)
             }
             Some(share) => share.allowance(&self.limit, self.period_start(now), policy),
         }
+    }
+
+    /// What was spent of this budget beside what its counter has.
+    pub fn spent_elsewhere(&self, now: Micros) -> u64 {
+        self.allowance(now, StoreDown::Local).elsewhere
     }
 
     /// Its counter may have been restored: the leader is told if it lacks something.

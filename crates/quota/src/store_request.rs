@@ -222,7 +222,7 @@ impl<'a> Row<'a> {
     /// A limit's row for a key with this policy, in one of `parts` counters.
     #[inline]
     fn new(bucket: &'a Arc<Bucket>, policy: StoreDown, now: Micros, parts: u32, usage: &Usage) -> Self {
-        let Allowance { amount, floor } = bucket.allowance(now, policy);
+        let Allowance { amount, floor, .. } = bucket.allowance(now, policy);
         let rule = bucket.rule(amount, now, parts.into());
         let least = capped(rule, &bucket.limit, usage);
         Self { bucket, rule, amount, least, want: least, needed: least, margin: 0, floor }

@@ -16,7 +16,7 @@ use std::sync::Arc;
 use self::cell::Cell;
 use crate::clock::Micros;
 use crate::share::message::{Assign, Member, ShareReport};
-use crate::share::totals::{CellSpend, total_for};
+use crate::share::totals::{CellSpend, OVERLAP, total_for};
 
 /// The lease of a part of a budget. The leader forgets a budget that is idle for as long.
 pub const GRANT_LEASE: Micros = 600_000_000;
@@ -65,6 +65,8 @@ pub struct BudgetAllocator {
     /// What each region had spent when this allocator began.
     ledger: Vec<(Arc<str>, u64)>,
     sequence: u64,
+    /// What counts twice: a region's Redis is restored with all of the region's spend, also with that of edges which count by themselves.
+    overlap: u64,
 }
 
 impl BudgetAllocator {
@@ -80,7 +82,8 @@ impl BudgetAllocator {
             let is_in_ledger = terms.division == Division::Standing && is_region(&name);
             (name, Cell::holding(granted, if is_in_ledger { 0 } else { granted }))
         };
-        let mut allocator = Self { cells: granted.into_iter().map(cell).collect(), terms: BudgetTerms::default(), ledger, sequence };
+        let mut allocator =
+            Self { cells: granted.into_iter().map(cell).collect(), terms: BudgetTerms::default(), ledger, sequence, overlap: 0 };
         allocator.set_terms(terms);
         allocator.apply_ledger();
         allocator
@@ -103,15 +106,25 @@ impl BudgetAllocator {
         &self.terms
     }
 
-    /// What each cell has spent.
-    pub fn spend(&self) -> impl Iterator<Item = (&Arc<str>, CellSpend)> {
-        self.cells.iter().map(|(name, cell)| (name, cell.spend))
+    /// The amount that the parts may add up to.
+    pub fn divided(&self) -> u64 {
+        self.terms.amount.saturating_add(self.overlap)
+    }
+
+    /// What each cell has spent, and what counts twice.
+    pub fn spend(&self) -> impl Iterator<Item = (Arc<str>, CellSpend)> {
+        let overlap = (self.overlap > 0).then(|| (OVERLAP.into(), CellSpend { counted: self.overlap, running: 0 }));
+        self.cells.iter().map(|(name, cell)| (Arc::clone(name), cell.spend)).chain(overlap)
     }
 
     /// Continues from what an earlier allocator of this leader knew, whose edges had all become silent.
     pub fn resume(&mut self, cells: &[(Arc<str>, CellSpend)]) {
         for (name, spend) in cells {
-            self.cells.entry(Arc::clone(name)).or_default().spend = CellSpend { running: 0, ..*spend };
+            if **name == *OVERLAP {
+                self.overlap = spend.counted;
+            } else {
+                self.cells.entry(Arc::clone(name)).or_default().spend = CellSpend { running: 0, ..*spend };
+            }
         }
     }
 
@@ -135,13 +148,16 @@ impl BudgetAllocator {
     }
 
     /// Counts what was spent elsewhere and by no known cell: at edges that are gone, or in a region that is lost or has another name now.
+    /// Known cells may also have more than was spent, which is their overlap.
     fn count_gone(&mut self, reporter: &str, spent_elsewhere: Option<u64>, newly_explained: u64) {
         let others = self.cells.iter().filter(|(name, _)| ***name != *reporter && ***name != *GONE);
         let explained: u64 = others.map(|(_, cell)| cell.settled()).sum();
-        let counted = match spent_elsewhere {
-            Some(elsewhere) => elsewhere.saturating_sub(explained),
-            None => self.cells.get(GONE).map_or(0, |gone| gone.spend.counted).saturating_sub(newly_explained),
+        let (spent, explained) = match spent_elsewhere {
+            Some(elsewhere) => (elsewhere, explained),
+            None => (self.cells.get(GONE).map_or(0, |gone| gone.spend.counted), self.overlap.saturating_add(newly_explained)),
         };
+        let counted = spent.saturating_sub(explained);
+        self.overlap = explained.saturating_sub(spent).min(self.most_overlap());
         if spent_elsewhere.is_some() {
             self.cells.iter_mut().for_each(|(name, cell)| cell.has_explained = **name == *reporter);
         }
@@ -150,6 +166,16 @@ impl BudgetAllocator {
         } else {
             self.cells.entry(GONE.into()).or_default().spend = CellSpend { counted, running: 0 };
         }
+    }
+
+    fn most_overlap(&self) -> u64 {
+        let regions = self.cells.iter().filter(|(name, _)| is_region(name));
+        regions.map(|(region, cell)| self.edges_of(region).map(Cell::settled).sum::<u64>().min(cell.settled())).sum()
+    }
+
+    /// The cells of a region's edges that count by themselves.
+    fn edges_of(&self, region: &str) -> impl Iterator<Item = &Cell> {
+        self.cells.iter().filter(move |(name, _)| !is_region(name) && region_of(name) == region).map(|(_, cell)| cell)
     }
 
     fn response(&self, name: &str, report: u64, now: Micros) -> Assign {
@@ -161,8 +187,8 @@ impl BudgetAllocator {
             sequence: own.sequence,
             amount: own.told,
             lease: GRANT_LEASE,
-            left: self.terms.amount.saturating_sub(others().map(Cell::spent).sum()).saturating_sub(own.told.max(own.spent())),
-            spent_elsewhere: others().map(Cell::settled).sum(),
+            left: self.divided().saturating_sub(others().map(Cell::spent).sum()).saturating_sub(own.told.max(own.spent())),
+            spent_elsewhere: others().map(Cell::settled).sum::<u64>().saturating_sub(self.overlap),
             unreachable: others().filter(|cell| !cell.responds(now)).map(|cell| cell.holds(now) - cell.settled()).sum(),
             is_settled: !self.cells.values().any(is_changing),
             ..Assign::default()
@@ -220,22 +246,21 @@ impl BudgetAllocator {
         if self.terms.division != Division::Optimistic {
             return [0; 2];
         }
-        let before = total_for(name, self.spend().map(|(cell, spend)| (&**cell, spend)));
+        let before = total_for(name, self.spend());
         [before, super::BudgetTotal { own: spent, ..before }].map(|total| total.without_grant(self.terms.amount, self.terms.parts))
     }
 
     /// A region has spent at least what the ledger says, beside what its edges that count by themselves have reported.
     fn apply_ledger(&mut self) {
         for (region, spent) in &self.ledger {
-            let of_edges = self.cells.iter().filter(|(name, _)| !is_region(name) && region_of(name) == &**region);
-            let of_edges: u64 = of_edges.map(|(_, cell)| cell.spent()).sum();
+            let of_edges: u64 = self.edges_of(region).map(Cell::spent).sum();
             self.cells.entry(Arc::clone(region)).or_default().in_ledger = spent.saturating_sub(of_edges);
         }
     }
 
     /// No more than this can be agreed on, even if more was spent.
     fn not_granted(&self) -> u64 {
-        self.terms.amount.saturating_sub(self.cells.values().map(|cell| cell.granted.max(cell.asked)).sum())
+        self.divided().saturating_sub(self.cells.values().map(|cell| cell.granted.max(cell.asked)).sum())
     }
 }
 

@@ -67,6 +67,14 @@ pub(crate) struct Allowance {
     pub(crate) amount: u64,
     /// Of a shared budget: the total that the region may reach even if its part in the store is smaller.
     pub(crate) floor: Option<u64>,
+    /// What was spent of a budget, and is not in this counter.
+    pub(crate) elsewhere: u64,
+}
+
+impl Allowance {
+    pub(crate) fn beside(limit: &Limit, elsewhere: u64, floor: Option<u64>) -> Self {
+        Self { amount: limit.amount.saturating_sub(elsewhere), floor, elsewhere }
+    }
 }
 
 /// What requests have asked for since the last report.
@@ -169,12 +177,12 @@ impl Share {
         let now = monotonic();
         let response = self.response(period_start);
         match self.kind() {
-            Shared::Rate => Allowance { amount: self.of_rate(limit, &response, policy, now).min(limit.amount), floor: None },
+            Shared::Rate => Allowance { amount: self.of_rate(limit, &response, policy, now).min(limit.amount), elsewhere: 0, floor: None },
             Shared::Budget => {
                 let total = self.total(limit, period_start);
                 let by_leader = total.map_or(response.spent_elsewhere, |(total, _)| total.elsewhere.settled());
-                let amount = limit.amount.saturating_sub(by_leader.max(self.in_ledger(|| period_start)));
-                Allowance { amount, floor: Some(self.floor(limit, &response, total, policy, now)) }
+                let elsewhere = by_leader.max(self.in_ledger(|| period_start));
+                Allowance::beside(limit, elsewhere, Some(self.floor(limit, &response, total, policy, now)))
             }
         }
     }
@@ -374,7 +382,7 @@ impl Share {
         let start = period.map_or(0, |period| period.start);
         let response = self.response(start);
         let allowance = self.alone().buckets.first().map(|bucket| self.allowance(&bucket.limit, start, StoreDown::Local));
-        let Allowance { amount: most, floor } = allowance.unwrap_or(Allowance { amount: 0, floor: None });
+        let Allowance { amount: most, floor, .. } = allowance.unwrap_or(Allowance { elsewhere: 0, amount: 0, floor: None });
         let amount = floor.map_or(most, |floor| floor.max(response.amount).min(most));
         ShareView {
             name: self.name.in_period(period),

@@ -129,16 +129,23 @@ impl Entry {
     }
 }
 
-pub(super) fn total_for<'a>(cell: &str, cells: impl Iterator<Item = (&'a str, CellSpend)>) -> BudgetTotal {
+/// In place of a cell's name: this much is in two of the cells.
+pub(super) const OVERLAP: &str = "//";
+
+pub(super) fn total_for(cell: &str, cells: impl Iterator<Item = (impl AsRef<str>, CellSpend)>) -> BudgetTotal {
     let mut total = BudgetTotal::default();
+    let mut overlap = 0;
     for (name, spend) in cells {
-        if name == cell {
+        if name.as_ref() == cell {
             total.own = spend.counted;
+        } else if name.as_ref() == OVERLAP {
+            overlap = spend.counted;
         } else {
             total.elsewhere.counted = total.elsewhere.counted.saturating_add(spend.counted);
             total.elsewhere.running = total.elsewhere.running.saturating_add(spend.running);
         }
     }
+    total.elsewhere.counted = total.elsewhere.counted.saturating_sub(overlap);
     total
 }
 

@@ -461,3 +461,19 @@ fn grants_never_exceed_the_budget_whatever_is_spent_where() {
     let used = used / seeds(100).count() as f64;
     assert!(used > 0.5, "on average, only {used} of a budget was spent");
 }
+
+#[test]
+fn what_a_regions_redis_has_taken_over_from_its_other_edges_counts_once() {
+    // The cell that has 30 of 100 too, what it says was spent elsewhere, and what a third region is told then.
+    for (cell, elsewhere, expected) in [("eu", 0, 30), ("eu", 10, 40), ("eu", 30, 60), ("us", 0, 60)] {
+        let terms = BudgetTerms { amount: 100, division: Division::Optimistic, parts: 3, ..BudgetTerms::default() };
+        let mut allocator = BudgetAllocator::new(terms, [], Vec::new(), 0);
+        let mut report = |cell: &str, spent, spent_elsewhere| {
+            let name: Arc<str> = cell.into();
+            allocator.report(&Member { cell: &name, edge: &name }, &ShareReport { spent, spent_elsewhere, ..ShareReport::default() }, 0)
+        };
+        report("eu/alone", 30, None);
+        report(cell, 30, Some(elsewhere));
+        assert_eq!(report("ap", 0, None).spent_elsewhere, expected, "{cell}, {elsewhere}");
+    }
+}

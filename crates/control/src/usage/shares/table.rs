@@ -195,8 +195,7 @@ impl ShareTable {
         budget.allocator.set_terms(terms);
         let assign = budget.allocator.report(&Member { cell: &who.cell, edge: &who.edge }, &wire.report(), now);
         if budget.allocator.terms().division == Division::Optimistic {
-            let spend = budget.allocator.spend().map(|(cell, spend)| (Arc::clone(cell), spend));
-            self.totals.set(&key, budget.period_end_ms(), spend.collect());
+            self.totals.set(&key, budget.period_end_ms(), budget.allocator.spend().collect());
         }
         self.follow_up(&key, Some(&who.cell));
         Some(assign)
@@ -229,7 +228,7 @@ impl ShareTable {
                 budget: key.to_string(),
                 cell: row.cell.to_string(),
                 total: row.total,
-                amount: budget.amount,
+                amount: budget.amount.max(budget.allocator.divided()),
                 period_end_ms: budget.period_end_ms(),
                 is_standing: budget.allocator.terms().division == Division::Standing,
             }));

@@ -23,7 +23,7 @@ impl BudgetAllocator {
     fn targets(&self, now: Micros) -> Vec<u64> {
         let cells: Vec<(bool, &Cell)> = self.cells.iter().map(|(name, cell)| (is_region(name), cell)).collect();
         let taken = |cell: &Cell| if cell.responds(now) { cell.spends_anyway(now) } else { cell.holds(now) };
-        let mut rest = self.terms.amount.saturating_sub(cells.iter().map(|(_, cell)| taken(cell)).sum());
+        let mut rest = self.divided().saturating_sub(cells.iter().map(|(_, cell)| taken(cell)).sum());
         let base = |cell: &Cell| if self.has_spare(cell, now) { cell.spends_anyway(now) } else { Self::without_spare(cell, now) };
         let mut targets: Vec<u64> = cells.iter().map(|(_, cell)| base(cell)).collect();
         // Needs are met whole and in turn: with a piece each, no request would fit anywhere.
@@ -69,12 +69,12 @@ impl BudgetAllocator {
         };
         let gain: i128 = sharers().filter(|(cell, _)| cell.is_standing).map(|(cell, new)| i128::from(*new) - i128::from(cell.target)).sum();
         let planned = self.cells.values().map(|cell| if cell.responds(now) { cell.target.max(cell.spent()) } else { cell.holds(now) });
-        sharers().any(lacks) || gain > self.cells.len() as i128 || planned.sum::<u64>() > self.terms.amount
+        sharers().any(lacks) || gain > self.cells.len() as i128 || planned.sum::<u64>() > self.divided()
     }
 
     /// Takes the next step from each cell's part to its target.
     pub(super) fn follow_targets(&mut self, now: Micros) {
-        let mut free = self.terms.amount.saturating_sub(self.cells.values().map(|cell| cell.holds(now)).sum());
+        let mut free = self.divided().saturating_sub(self.cells.values().map(|cell| cell.holds(now)).sum());
         let mut not_granted = self.not_granted();
         // A region without a part may have requests running from before limits were shared.
         let mut is_known = true;

@@ -290,11 +290,7 @@ fn shown(limit: &Remaining, now_ms: u64) -> LimitUse<'_> {
         model: configured.model.as_deref(),
         provider: configured.provider.as_deref(),
         limit: amount(configured.amount),
-        used: amount(if money && limit.bucket.spans_regions() {
-            configured.amount.saturating_sub_signed(limit.remaining)
-        } else {
-            limit.used
-        }),
+        used: amount(limit.used.saturating_add(limit.bucket.spent_elsewhere(now_ms * 1_000))),
         remaining: amount(u64::try_from(limit.remaining).unwrap_or(0)),
         resets_at: limit.reset_after.map(|after| UnixMillis(now_ms.saturating_add(after / 1_000)).to_string()),
         shadow: configured.shadow,
