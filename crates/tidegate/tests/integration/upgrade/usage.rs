@@ -182,18 +182,22 @@ fn without_control_nodes_an_edge_reports_for_its_region_and_does_not_hide_unsave
     mesh.stop("control-1", "KILL");
     until("narrower totals", || EDGES.map(scope) == [json!("region"), json!("edge")]);
 
+    // Redis is enough.
     assert_eq!(mesh.chat("edge-1", &key), 200);
+    assert_eq!(mesh.stop("edge-1", "TERM"), Some(0));
+    mesh.start("edge-1", current());
+    assert_eq!(mesh.chat("edge-1", &key), 200);
+    mesh.stop("redis-1", "KILL");
     assert_eq!(mesh.stop("edge-1", "TERM"), Some(1));
     assert!(mesh.log("edge-1").contains("stopped with unsaved usage records"));
     mesh.start("control-1", current());
     mesh.start("edge-1", current());
-    until("the record to be saved", || requests(&mesh, 1, "") == 1);
+    until("the records to be saved", || requests(&mesh, 1, "") == 2);
 
-    // Control nodes are enough.
-    mesh.stop("redis-1", "KILL");
-    assert_eq!(mesh.chat("edge-1", &key), 200);
+    // So are control nodes.
+    until("the edge to serve without Redis", || mesh.chat("edge-1", &key) == 200);
     assert_eq!(mesh.stop("edge-1", "TERM"), Some(0));
-    assert_eq!(requests(&mesh, 1, ""), 2);
+    assert_eq!(requests(&mesh, 1, ""), 3);
 }
 
 fn requests(mesh: &Mesh, node: u16, filter: &str) -> Value {
