@@ -2,6 +2,7 @@
 
 pub(crate) mod alerts;
 pub(crate) mod bill;
+pub(crate) mod containers;
 pub(crate) mod invoice;
 pub(crate) mod ledger;
 pub(crate) mod mesh_totals;

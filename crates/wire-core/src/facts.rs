@@ -72,6 +72,8 @@ pub struct Extras {
     pub region: Option<String>,
     /// Perplexity's `search_context_size`.
     pub search_context_size: Option<String>,
+    /// The IDs of the containers in which the provider has run code.
+    pub containers: Vec<String>,
     /// The provider has refused, and bills the prompt although there may be no output.
     pub is_billed_refusal: bool,
 }

@@ -45,7 +45,7 @@ pub use error::{Availability, ErrorBody, ErrorType, PreviousError, RequestError}
 pub use facts::{Closing, Cost, Extras, Facts, FinishReason, Stamp, Step};
 pub use failure::{Failure, FailureKind, classify, retry_after};
 pub use media::{Media, MediaWork};
-pub use paid::{IMAGE_TOOL_OUTPUT, PaidOptions, ServerTool, ToolCost, nonstandard_tier};
+pub use paid::{CODE_INTERPRETER, IMAGE_TOOL_OUTPUT, PaidOptions, ServerTool, ToolCost, nonstandard_tier};
 pub use prefetch::prefetch;
 pub use provider::{AuthScheme, OwnCorrections, ProviderCatalog, ProviderInfo, providers};
 pub use quirks::{

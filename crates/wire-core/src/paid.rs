@@ -26,6 +26,8 @@ pub struct PaidOptions {
     pub compacts: bool,
     /// The tools that the client does not run itself.
     pub tools: Vec<ServerTool>,
+    /// The IDs of the containers that the request names, whose sessions have begun before it.
+    pub containers: Vec<String>,
     /// The size of a request for images, audio or moderation.
     pub media: Option<MediaWork>,
 }
@@ -41,6 +43,8 @@ pub struct ServerTool {
     pub model: Option<String>,
     /// How often it may be used, if the request limits that.
     pub max_uses: Option<u64>,
+    /// The memory of the container that it may start, in gigabytes; 0 if it has none.
+    pub container_gigabytes: u64,
 }
 
 /// What a server tool costs.
@@ -60,6 +64,9 @@ pub enum ToolCost {
 
 /// The unit of web searches.
 pub const WEB_SEARCH: &str = "web_search";
+
+/// The unit of calls that run code in one of OpenAI's containers.
+pub const CODE_INTERPRETER: &str = "code_interpreter";
 
 /// The unit of the images' tokens of OpenAI's image generation tool.
 pub const IMAGE_TOOL_OUTPUT: &str = "image_tool_output_tokens";
@@ -132,7 +139,7 @@ impl ServerTool {
             "x_search" => ToolCost::PerUse("x_search"),
             "googleMaps" => ToolCost::PerUse("google_maps"),
             "file_search" => ToolCost::PerUse("file_search"),
-            "code_interpreter" => ToolCost::PerUse("code_interpreter"),
+            "code_interpreter" => ToolCost::PerUse(CODE_INTERPRETER),
             "code_execution" => ToolCost::PerUse("code_execution"),
             "image_generation" => ToolCost::ImageModel,
             "advisor" => ToolCost::Model,
@@ -148,6 +155,7 @@ impl ServerTool {
             model: Option<Value>,
             max_uses: Option<Value>,
             environment: Option<Value>,
+            container: Option<Value>,
         }
         let tool = Self::of(kind);
         if tool.is_none() && kind != "shell" {
@@ -155,14 +163,19 @@ impl ServerTool {
         }
         // A field that is given twice could hide a model from the key's policy.
         let Ok(fields) = tidegate_json::from_str::<Fields>(json) else { return Some(Self::named(kind, ToolCost::Unknown)) };
-        let is_hosted = fields.environment.is_some_and(|place| place["type"].as_str().is_some_and(|kind| kind.starts_with("container")));
-        let tool = tool.or_else(|| is_hosted.then(|| Self::named(kind, ToolCost::PerUse("code_interpreter"))))?;
+        let is_hosted =
+            fields.environment.as_ref().is_some_and(|place| place["type"].as_str().is_some_and(|kind| kind.starts_with("container")));
+        let tool = tool.or_else(|| is_hosted.then(|| Self::named(kind, ToolCost::PerUse(CODE_INTERPRETER))))?;
         let model = fields.model.as_ref().and_then(Value::as_str).map(|model| model.chars().take(MAX_MODEL_NAME).collect());
-        Some(Self { model, max_uses: fields.max_uses.as_ref().and_then(Value::as_u64), ..tool })
+        let container = fields.container.or(fields.environment).unwrap_or_default();
+        let asked = container["memory_limit"].as_str().and_then(|limit| limit.strip_suffix('g')?.parse::<u8>().ok());
+        let container_gigabytes = tool.container_gigabytes * u64::from(asked.unwrap_or(1).max(1));
+        Some(Self { model, max_uses: fields.max_uses.as_ref().and_then(Value::as_u64), container_gigabytes, ..tool })
     }
 
     fn named(kind: &str, cost: ToolCost) -> Self {
-        Self { name: kind.chars().take(MAX_NAME).collect(), cost, model: None, max_uses: None }
+        let container_gigabytes = (cost == ToolCost::PerUse(CODE_INTERPRETER)).into();
+        Self { name: kind.chars().take(MAX_NAME).collect(), cost, model: None, max_uses: None, container_gigabytes }
     }
 }
 

@@ -5,6 +5,7 @@ mod sourced;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use http::{HeaderName, HeaderValue};
@@ -36,6 +37,8 @@ pub struct Vendor {
     pub cache: Vec<Cache>,
     /// Its service tiers, if they are known.
     pub tiers: Option<Tiers>,
+    /// What it probably charges where an endpoint has no price.
+    pub likely_prices: LikelyPrices,
     /// The table `[catalog]`, which `tidegate-catalog` reads.
     pub catalog: Option<toml::Table>,
     quirks: Vec<QuirkEntry>,
@@ -60,6 +63,7 @@ struct File {
     #[serde(default)]
     cache: Vec<Sourced<Cache>>,
     tiers: Option<Sourced<Tiers>>,
+    likely_prices: Option<Sourced<LikelyPrices>>,
     catalog: Option<Sourced<toml::Table>>,
 }
 
@@ -153,6 +157,20 @@ pub struct Cache {
     pub explicit: Option<ExplicitCache>,
 }
 
+/// The table `[likely_prices]`.
+#[derive(Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct LikelyPrices {
+    /// By service tier, the usual percentage of the standard price.
+    pub tier_percent: BTreeMap<String, u32>,
+    /// The same for `speed`.
+    pub speed_percent: BTreeMap<String, u32>,
+    /// By the unit that a response reports, US dollars for one response that uses it.
+    pub per_response: BTreeMap<String, String>,
+    /// US dollars for each gigabyte of a container's memory, for its session.
+    pub container_gigabyte: Option<String>,
+}
+
 /// Prices as percentages of the prompt's price.
 #[derive(Debug, Clone, Copy, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -230,6 +248,7 @@ impl Vendor {
             author: file.author.map(|author| author.0),
             cache: Sourced::all(file.cache),
             tiers: file.tiers.map(|tiers| tiers.0),
+            likely_prices: file.likely_prices.map(|Sourced(prices)| prices).unwrap_or_default(),
             catalog: file.catalog.map(|catalog| catalog.0),
             quirks,
             errors: Sourced::all(file.errors),

@@ -30,7 +30,7 @@ pub use model::{
     failure::{Failure, FailureKind, classify, retry_after},
     learned_quirks::{RejectedField, RejectedFields, rejected_field},
     media::{Media, MediaWork},
-    paid::{IMAGE_TOOL_OUTPUT, PaidOptions, ServerTool, ToolCost, nonstandard_tier},
+    paid::{CODE_INTERPRETER, IMAGE_TOOL_OUTPUT, PaidOptions, ServerTool, ToolCost, nonstandard_tier},
     provider::{AuthScheme, OwnCorrections, ProviderCatalog, ProviderInfo, providers},
     quirks::{
         BadPattern, CachePoints, CallIds, ChatTools, Corrections, DimensionsField, EmbeddingsApi, ForcedTools, MaxTokensField, ModelName,

@@ -7,6 +7,7 @@
 mod compile;
 mod credential;
 mod experiment;
+pub(crate) mod likely_prices;
 mod model;
 mod names;
 mod pools;
@@ -24,6 +25,7 @@ use secrecy::{ExposeSecret, SecretString};
 use tidegate_cloud::Identity;
 use tidegate_ledger::PriceOption;
 use tidegate_routing::{CredentialIndex, Endpoint, EndpointId, EndpointIndex, Health, ModelIndex, Snapshot, Tier, Timestamp};
+use tidegate_runtime::cache::Cache;
 use tidegate_wire::{Failure, nonstandard_tier};
 
 use crate::active_config::auth::Owners;
@@ -68,6 +70,8 @@ pub(crate) struct RoutingState {
     /// The servers that guardrails and alerts call.
     pub(crate) services: Services,
     pub(crate) issuers: Option<Arc<Issuers>>,
+    /// By a container's ID, the request that has paid for its session here.
+    pub(crate) containers: Arc<Cache<String, Arc<str>>>,
     pub(crate) experiments: Vec<ActiveExperiment>,
     pub(crate) pools: Vec<Arc<ActivePool>>,
     targets: Vec<Arc<Target>>,

@@ -45,6 +45,7 @@ use crate::pipeline::trace::RequestTrace;
 use crate::pipeline::user::end_user;
 use crate::records::content::Captured;
 use crate::records::times::Times;
+use crate::spend::containers;
 use crate::spend::quota::{LimitHeaders, ReservationGuard};
 use crate::worker::Worker;
 
@@ -210,7 +211,7 @@ impl ModelRequest<'_> {
         let context = RequestContext {
             model: self.models[0],
             requested: self.requested,
-            paid: call.paid_options().cloned().map(Box::new),
+            paid: containers::paid_options(&call),
             streamed: call.stream(),
             session_id: call.session_id().map(str::to_owned).or_else(|| self.hints.session.take()),
             conversation: self.conversation_id,

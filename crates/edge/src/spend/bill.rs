@@ -146,8 +146,14 @@ impl Bill {
             let target = service_tier.map_or(target, |tier| context.state.target_of_tier(target, tier));
             let time = PriceTime::at(context.arrived.created_ms / 1000);
             let metered = media.as_ref().map(|media| &media.metered[..]);
-            invoice =
-                Served { state: &context.state, target, usage: &usage, metered, asked, changes, service_tier, extras, time }.invoice();
+            let served = Served { state: &context.state, target, usage: &usage, metered, asked, changes, service_tier, extras, time };
+            invoice = served.invoice();
+            if !invoice.itemization.unpriced.is_empty() && !(reported.is_some() && target.charges_reported_cost()) {
+                let likely = served.likely_invoice(context);
+                estimated |= likely.charge != invoice.charge;
+                invoice.charge = likely.charge;
+                invoice.itemization.items = likely.itemization.items;
+            }
             if let Some(unpriced) = context.unpriced_at(target) {
                 estimated |= unpriced.is_new_model();
                 invoice.itemization.note_unpriced(format!("model={}", unpriced.name));

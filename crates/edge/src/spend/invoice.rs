@@ -1,10 +1,13 @@
 //! Prices a response at the endpoint that served it: tokens, server tools and additional model calls, at the options that the provider reports.
 
-use tidegate_ledger::{Billable, Invoice, Metered, Money, PriceOption, PriceOptions, PriceTime, Usage};
-use tidegate_wire::{Change, Extras, IMAGE_TOOL_OUTPUT, PaidOptions, Step, Task, ToolCost, nonstandard_tier};
+use tidegate_ledger::{Billable, Invoice, Metered, Money, PriceOption, PriceOptions, PriceTable, PriceTime, Usage};
+use tidegate_wire::{CODE_INTERPRETER, Change, Extras, IMAGE_TOOL_OUTPUT, PaidOptions, Step, Task, ToolCost, nonstandard_tier};
 
+use crate::active_config::state::likely_prices::CONTAINER_GIGABYTES;
 use crate::active_config::state::{RoutingState, Target};
+use crate::context::RequestContext;
 use crate::spend::bill::media::billed_unit;
+use crate::spend::containers::begun_gigabytes;
 
 /// What is known about the price of one response.
 pub(super) struct Served<'a> {
@@ -23,10 +26,34 @@ pub(super) struct Served<'a> {
 }
 
 impl<'a> Served<'a> {
+    /// By the endpoint's own prices.
     pub(super) fn invoice(&self) -> Invoice {
+        self.priced(&self.target.prices, self.reported())
+    }
+
+    /// With likely prices for what those lack.
+    #[cold]
+    pub(super) fn likely_invoice(&self, context: &RequestContext) -> Invoice {
+        let prices = self.state.likely_prices(self.target);
+        let mut metered = self.reported().to_vec();
+        if prices.has_unit(CONTAINER_GIGABYTES) && metered.iter().any(|used| used.unit == CODE_INTERPRETER && used.quantity > 0) {
+            let quantity = begun_gigabytes(self.extras.map_or(&[], |extras| &extras.containers), context);
+            metered.push(Metered { unit: CONTAINER_GIGABYTES.into(), quantity });
+        }
+        // Claude's code execution is free beside its tools for the web.
+        if self.asked.is_some_and(|asked| asked.tools.iter().any(|tool| tool.name.starts_with("web_"))) {
+            metered.retain(|used| used.unit != "code_execution" || self.target.prices.has_unit(&used.unit));
+        }
+        self.priced(prices, &metered)
+    }
+
+    fn reported(&self) -> &[Metered] {
+        self.metered.or(self.extras.map(|extras| &extras.metered[..])).unwrap_or_default()
+    }
+
+    fn priced(&self, prices: &PriceTable, reported: &[Metered]) -> Invoice {
         let mut invoice = Invoice::default();
         let options = self.options(&mut invoice);
-        let reported = self.metered.or(self.extras.map(|extras| &extras.metered[..])).unwrap_or_default();
         let with_long_cache = self.with_long_cache(reported);
         let call = Billable {
             usage: self.usage,
@@ -35,9 +62,9 @@ impl<'a> Served<'a> {
             utc_hhmm: self.time.utc_hhmm,
             source: None,
         };
-        invoice.add(&self.target.prices, &call);
+        invoice.add(prices, &call);
         for step in self.extras.iter().flat_map(|extras| &extras.steps) {
-            self.add_step(step, call, &mut invoice);
+            self.add_step(step, prices, call, &mut invoice);
         }
         invoice
     }
@@ -92,10 +119,10 @@ impl<'a> Served<'a> {
     }
 
     /// Adds an additional model call. `main` is the call that wrote the response.
-    fn add_step(&self, step: &Step, main: Billable<'_>, invoice: &mut Invoice) {
+    fn add_step(&self, step: &Step, prices: &PriceTable, main: Billable<'_>, invoice: &mut Invoice) {
         let mut call = Billable { usage: &step.usage, metered: &[], source: Some(&step.kind), ..main };
         let Some(model) = step.model.as_deref().filter(|model| *model != &*self.target.upstream_model) else {
-            return invoice.add(&self.target.prices, &call);
+            return invoice.add(prices, &call);
         };
         // Fast mode belongs to the model of the request.
         call.options.set(PriceOption::Speed, None);
@@ -143,16 +170,25 @@ pub(crate) fn missing_price(asked: &PaidOptions, task: Task, target: &Target, st
         named.into_iter().find_map(|(field, option, value)| Some((field, value.filter(|value| !target.has_price(option, value))?)));
     let lacks_long_cache = || target.prices.highest_unit_rate(Metered::CACHE_WRITE_12H, &requested(Some(asked), target)).is_none();
     let cache = (asked.long_cache && lacks_long_cache()).then_some(("prompt_cache_options", "12h"));
-    option.or(cache).map(|(field, what)| (field, what.to_owned())).or_else(|| missing_unit_price(asked, task, target, state))
+    option
+        .or(cache)
+        .map(|(field, what)| (field, what.to_owned()))
+        .or_else(|| missing_unit_price(asked, task, target, &target.prices, state))
 }
 
-/// The same for tools and media alone. They would be free, whereas the tokens of an unpriced option still cost the base price.
-pub(crate) fn missing_unit_price(asked: &PaidOptions, task: Task, target: &Target, state: &RoutingState) -> Option<(&'static str, String)> {
+/// The same for tools and media alone, by these `prices`. They would be free, whereas the tokens of an unpriced option still have a price.
+pub(crate) fn missing_unit_price(
+    asked: &PaidOptions,
+    task: Task,
+    target: &Target,
+    prices: &PriceTable,
+    state: &RoutingState,
+) -> Option<(&'static str, String)> {
     if target.charges_reported_cost() {
         return None;
     }
     let options = requested(Some(asked), target);
-    let lacks_unit = |unit: &str| target.prices.highest_unit_rate(unit, &options).is_none();
+    let lacks_unit = |unit: &str| prices.highest_unit_rate(unit, &options).is_none();
     let tool = asked.tools.iter().find(|tool| match tool.cost {
         ToolCost::Free => false,
         ToolCost::PerUse(unit) => lacks_unit(unit),

@@ -215,9 +215,9 @@ impl Turn<'_> {
         let usage = Usage { prompt_tokens: prompt, audio_tokens, completion_tokens: output, ..Usage::default() };
         let metered = [metered];
         let utc_hhmm = PriceTime::at(self.client.worker.shared.clock.unix_seconds()).utc_hhmm;
+        let prices = if state.config.defaults.refuse_unpriced { &target.prices } else { state.likely_prices(target) };
         let mut invoice = Invoice::default();
-        invoice
-            .add(&target.prices, &Billable { usage: &usage, metered: &metered, options: requested(None, target), utc_hhmm, source: None });
+        invoice.add(prices, &Billable { usage: &usage, metered: &metered, options: requested(None, target), utc_hhmm, source: None });
         (invoice, (prompt, output))
     }
 }

@@ -178,8 +178,8 @@ fn cost(data: &Request) -> Markup {
 
     html! {
         (ui::table("Line items", rows))
-        @if !own.unpriced.is_empty() { p.notice.warn { "No price is configured for " (format::list(&own.unpriced, 5)) ", so the charge is too low." } }
-        @if own.usage_estimated { p.note { "The provider reported no usage, so the tokens are estimated." } }
+        @if !own.unpriced.is_empty() { p.notice.warn { "No price is configured for " (format::list(&own.unpriced, 5)) ", so the charge is an estimate." } }
+        @if own.usage_estimated && own.unpriced.is_empty() { p.note { "The provider reported no usage, so the tokens are estimated." } }
         @if data.record.is_byok { p.note { "It used your own provider credential, so only the fee is charged." } }
     }
 }

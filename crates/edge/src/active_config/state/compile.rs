@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use tidegate_routing::{Health, ModelIndex, Snapshot};
+use tidegate_runtime::cache::{Cache, Eviction};
 use tidegate_spec::StateProblem;
 use tidegate_wire::Quirks;
 
@@ -63,6 +64,7 @@ impl RoutingState {
             pools: Vec::new(),
             services,
             issuers,
+            containers: previous.map_or_else(|| Arc::new(Cache::new(Eviction::above(10_000))), |previous| Arc::clone(&previous.containers)),
             config,
             snapshot,
             health,

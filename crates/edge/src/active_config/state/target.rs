@@ -46,6 +46,8 @@ pub(crate) struct Target {
     /// When the circuit breaker's last logged opening ends, in microseconds.
     pub(crate) logged_opening: AtomicU64,
     pub(crate) extra_body: Option<Box<Map<String, Value>>>,
+    /// Made when a request first needs them.
+    pub(super) likely_prices: OnceLock<Box<PriceTable>>,
 }
 
 impl Target {
@@ -73,6 +75,7 @@ impl Target {
             observed_quirks: OnceLock::new(),
             usual_uri: OnceLock::new(),
             limits: OnceLock::new(),
+            likely_prices: OnceLock::new(),
             tool_sample: Sample::default(),
             tier: endpoint.tier,
             max_input: endpoint.max_input.unwrap_or(endpoint.context_length),

@@ -178,7 +178,7 @@ fn unpriced(request: &ModelRequest<'_>) -> Result<Vec<(EndpointIndex, &'static s
     let missing_at = |endpoint| match state.target(endpoint) {
         target if is_for_everybody => missing_price(asked, call.api().task(), target, state),
         target if target.is_free() => None,
-        target => missing_unit_price(asked, call.api().task(), target, state),
+        target => missing_unit_price(asked, call.api().task(), target, state.likely_prices(target), state),
     };
     let missing: Vec<_> = endpoints().filter_map(|endpoint| Some((endpoint, missing_at(endpoint)?))).collect();
     if let Some((_, (field, what))) = missing.first().filter(|_| missing.len() == endpoints().count()) {

@@ -1,7 +1,7 @@
 //! What a request reserves: its likely usage, and its worst case.
 
 use memchr::memmem;
-use tidegate_ledger::{Billable, Fee, Invoice, Metered, Money, PriceOption, PriceOptions, PriceTime};
+use tidegate_ledger::{Billable, Fee, Invoice, Metered, Money, PriceOption, PriceOptions, PriceTable, PriceTime};
 use tidegate_quota::{Terms, Usage};
 use tidegate_routing::ModelIndex;
 use tidegate_wire::{Call, IMAGE_TOOL_OUTPUT, MediaWork, PaidOptions, ServerTool, Task, ToolCost};
@@ -9,6 +9,7 @@ use tidegate_wire::{Call, IMAGE_TOOL_OUTPUT, MediaWork, PaidOptions, ServerTool,
 use super::Demand;
 use crate::active_config::max_cost::{Ceiling, Features};
 use crate::active_config::state::Target;
+use crate::active_config::state::likely_prices::CONTAINER_GIGABYTES;
 use crate::spend::bill::media::MediaUsage;
 use crate::spend::invoice::requested;
 use crate::spend::ledger::micro_dollars;
@@ -105,16 +106,18 @@ fn likely_cost(demand: &Demand<'_>, usage: &tidegate_ledger::Usage) -> Money {
     };
     let asked = demand.call.paid_options();
     let options = requested(asked, target);
+    let prices = if asked.is_some() { state.likely_prices(target) } else { &target.prices };
+    let of_unit = |unit, units| prices.highest_unit_rate(unit, &options).unwrap_or_default().times(units);
     let once = |tool: &ServerTool| match tool.cost {
-        ToolCost::PerUse(unit) => target.prices.highest_unit_rate(unit, &options).unwrap_or_default().times(1),
+        ToolCost::PerUse(unit) => of_unit(unit, 1) + of_unit(CONTAINER_GIGABYTES, tool.container_gigabytes),
         ToolCost::Free | ToolCost::Unknown | ToolCost::ImageModel | ToolCost::Model => Money::ZERO,
     };
-    asked.iter().flat_map(|asked| &asked.tools).map(once).sum::<Money>() + cost_now(demand, target, usage, &[], options)
+    asked.iter().flat_map(|asked| &asked.tools).map(once).sum::<Money>() + cost_now(demand, prices, usage, &[], options)
 }
 
 fn cost_now(
     demand: &Demand<'_>,
-    target: &Target,
+    prices: &PriceTable,
     usage: &tidegate_ledger::Usage,
     metered: &[Metered],
     mut options: PriceOptions<'_>,
@@ -122,7 +125,7 @@ fn cost_now(
     let time = PriceTime::at(demand.id.timestamp_ms() / 1000);
     let mut invoice = Invoice::default();
     options.set(PriceOption::UtcDay, Some(time.utc_day));
-    invoice.add(&target.prices, &Billable { usage, metered, options, utc_hhmm: time.utc_hhmm, source: None });
+    invoice.add(prices, &Billable { usage, metered, options, utc_hhmm: time.utc_hhmm, source: None });
     invoice.charge.total
 }
 
@@ -146,7 +149,8 @@ impl UpperBound {
             for endpoint in demand.models.iter().flat_map(|model| demand.state.snapshot.endpoints_of(*model)) {
                 let target = demand.state.target(*endpoint);
                 let options = requested(asked, target);
-                let own = Ceiling::of(&target.prices, &options, features);
+                let own =
+                    Ceiling::of(if asked.is_some() { demand.state.likely_prices(target) } else { &target.prices }, &options, features);
                 ceiling = ceiling.max(own);
                 let Some(asked) = asked else { continue };
                 let media = asked.media.as_ref().map_or(Money::ZERO, |work| media_cost(demand, work, target, options));
@@ -195,7 +199,7 @@ impl UpperBound {
 /// The most that images or audio may cost at `target`.
 fn media_cost(demand: &Demand<'_>, work: &MediaWork, target: &Target, options: PriceOptions<'_>) -> Money {
     let MediaUsage { usage, metered, .. } = MediaUsage::most(demand.call.api().task(), work, demand.prompt_tokens, &target.prices);
-    cost_now(demand, target, &usage, &metered, options)
+    cost_now(demand, &target.prices, &usage, &metered, options)
 }
 
 /// What the server tools and the compaction of a request may cost at `target`, whose ceiling is `own`.
@@ -204,12 +208,12 @@ fn extra_cost(demand: &Demand<'_>, asked: &PaidOptions, target: &Target, options
     let model_calls = |rates: Ceiling, calls: u64| {
         times(rates.prompt, calls * u64::from(demand.prompt_tokens)) + times(rates.completion, calls * SIDE_CALL_TOKENS)
     };
-    let of_unit = |unit, units| target.prices.highest_unit_rate(unit, options).unwrap_or_default().times(units);
+    let of_unit = |unit, units| demand.state.likely_prices(target).highest_unit_rate(unit, options).unwrap_or_default().times(units);
     let of_tool = |tool: &ServerTool| {
         let uses = |usual: u64| tool.max_uses.unwrap_or(usual).min(MAX_USES);
         match tool.cost {
             ToolCost::Free | ToolCost::Unknown => Money::ZERO,
-            ToolCost::PerUse(unit) => of_unit(unit, uses(USUAL_USES)),
+            ToolCost::PerUse(unit) => of_unit(unit, uses(USUAL_USES)) + of_unit(CONTAINER_GIGABYTES, tool.container_gigabytes),
             ToolCost::ImageModel => of_unit(IMAGE_TOOL_OUTPUT, uses(1) * IMAGE_TOKENS),
             ToolCost::Model => {
                 let other = tool.model.as_deref().and_then(|model| demand.state.target_beside(target, model));

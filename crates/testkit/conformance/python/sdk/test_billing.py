@@ -9,6 +9,7 @@ HELLO = {CHAT: {"messages": [user("Hi")]}, MESSAGES: {"messages": [user("Hi")], 
 ASTRA, OPUS, HAIKU = "openai/gpt-6-astra", "anthropic/claude-opus-5", "anthropic/claude-haiku-4.5"
 SEARCH = {"type": "web_search_20250305", "name": "web_search", "max_uses": 8}
 ADVISOR = {"type": "advisor_20260301", "name": "advisor", "model": "claude-opus-5"}
+EXECUTION = {"type": "code_execution_20250825", "name": "code_execution"}
 LONG_CACHE = {"prompt_cache_options": {"ttl": "12h"}}
 WRITTEN = {"cache_write_tokens": 100_000}
 IMAGE = {"type": "image_generation_call", "id": "i", "result": "QUJD"}
@@ -207,7 +208,8 @@ POLICIES = {
     "prepaid": (
         {"key": {"organisation": "acme"}, "organisations": {"acme": {"credits": 100}}},
         [
-            (MESSAGES, OPUS, {"tools": [{"type": "code_execution_20250825", "name": "code_execution"}]}, 400),
+            (MESSAGES, "house/copy", {"tools": [SEARCH]}, 400),
+            (MESSAGES, OPUS, {"tools": [EXECUTION]}, 200),
             (MESSAGES, OPUS, {"tools": [SEARCH]}, 200),
             (CHAT, ASTRA, {"service_tier": "scale"}, 200),
         ],
@@ -258,3 +260,46 @@ def test_a_refusal_costs_what_the_vendor_bills(gateway, category, cost, is_strea
     ]
     answer = ask(gateway, MESSAGES, OPUS, {"stream": is_streamed}, stream if is_streamed else empty | stop)
     assert (answer.status, gateway.record(answer)["total_cost"]) == (200, cost)
+
+
+def interpreter(memory=None):
+    return {"type": "code_interpreter", "container": {"type": "auto", **({"memory_limit": memory} if memory else {})}}
+
+
+def ran_in(container):
+    return {"type": "code_interpreter_call", "id": "ci", "status": "completed", "container_id": container, "code": "1", "outputs": []}
+
+
+def test_a_container_is_charged_once_for_its_session(gateway):
+    def extra(fields, *items):
+        """Beyond the tokens."""
+        record = gateway.record(ask(gateway, RESPONSES, ASTRA, fields, response(*items)))
+        assert record["tidegate"]["unpriced"] == ["code_interpreter"]
+        return round(record["total_cost"] - 0.06, 6), record["tidegate"]["usage_estimated"]
+
+    assert extra({"tools": [interpreter()]}, ran_in("cntr_a"), ran_in("cntr_a")) == (0.03, True)
+    assert extra({"tools": [interpreter()]}, ran_in("cntr_a")) == (0, False)
+    assert extra({"tools": [interpreter("64g")]}, ran_in("cntr_b")) == (1.92, True)
+    of_another_edge = [user("Hi"), ran_in("cntr_c"), user("More")]
+    assert extra({"tools": [interpreter()], "input": of_another_edge}, ran_in("cntr_c")) == (0, False)
+    assert extra({"tools": [interpreter()], "input": of_another_edge}, ran_in("cntr_d")) == (0.03, True)
+    shell = {"type": "shell_call", "id": "s", "call_id": "c", "environment": {"type": "container_reference", "container_id": "cntr_e"}}
+    assert extra({"tools": [{"type": "shell", "environment": {"type": "container_auto", "memory_limit": "4g"}}]}, shell) == (0.12, True)
+
+
+@pytest.mark.parametrize(("tools", "cost"), [([EXECUTION], 0.0342), ([EXECUTION, SEARCH], 0.03)])
+def test_claudes_code_execution_is_charged_except_beside_a_web_tool(gateway, tools, cost):
+    used = message() | {"content": [{"type": "server_tool_use", "id": "s", "name": "bash_code_execution", "input": {}}, {"type": "text", "text": "1"}]}
+    assert ask(gateway, MESSAGES, OPUS, {"tools": tools}, used).json()["usage"]["cost"] == cost
+
+
+@pytest.mark.parametrize(("price", "tier", "cost"), [(10, "priority", 0.024), (10, "flex", 0.006), (10, "default", 0.012), (0, "priority", 0)])
+def test_a_tier_without_a_price_costs_the_vendors_usual_multiple(price, tier, cost):
+    def config(url):
+        own = {"provider": "openai", "model": "house/own", "context_length": 8192, "prices": {"prompt": price, "completion": price}}
+        return {"providers": {"openai": {"base_url": f"{url}/v1", "credentials": ["none"]}}, "models": {"house/own": {}}, "endpoints": [own]}
+
+    with scripted(config) as gateway:
+        usage = {"prompt_tokens": 1000, "completion_tokens": 200}
+        record = gateway.record(ask(gateway, CHAT, "house/own", {}, chat(service_tier=tier, usage=usage)))
+        assert (record["total_cost"], record["tidegate"]["usage_estimated"]) == (cost, bool(price) and tier != "default")

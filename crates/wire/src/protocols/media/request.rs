@@ -192,7 +192,7 @@ impl Reader<'_> {
         let svg = self.json("svg")?.unwrap_or_default();
         let model = Checked::alone(&svg).pick(["model"])[0].text().map(|model| model.chars().take(MAX_OPTION).collect());
         let is_used = model.is_some() || self.text("output_format")? == Some("svg");
-        Ok(is_used.then(|| ServerTool { name: "svg".to_owned(), cost: ToolCost::Model, model, max_uses: None }))
+        Ok(is_used.then(|| ServerTool { name: "svg".to_owned(), cost: ToolCost::Model, model, max_uses: None, container_gigabytes: 0 }))
     }
 
     /// The fields that the gateway reads, and those that nobody knows, as a chat request would have them.

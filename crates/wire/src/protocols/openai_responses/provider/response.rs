@@ -127,6 +127,10 @@ pub(super) struct Item<'a> {
     #[serde(borrow, default)]
     action: Option<&'a RawValue>,
     #[serde(borrow, default)]
+    container_id: Option<&'a RawValue>,
+    #[serde(borrow, default)]
+    environment: Option<&'a RawValue>,
+    #[serde(borrow, default)]
     result: Option<&'a RawValue>,
     #[serde(borrow, default)]
     output_format: Option<&'a RawValue>,
@@ -176,6 +180,7 @@ impl<'a> Item<'a> {
     /// Counts the item if it is the finished call of a paid tool.
     pub(super) fn meter(&self, facts: &mut Facts) {
         tool_usage::count_item(&self.kind, self.action, facts);
+        tool_usage::note_container(self.container_id, self.environment, facts);
     }
 
     /// The image that the vendor's tool has made, if the item is that.

@@ -4,7 +4,7 @@ use serde_json::{Value, value::RawValue};
 
 use crate::model::{
     facts::Facts,
-    paid::{IMAGE_TOOL_OUTPUT, WEB_SEARCH},
+    paid::{CODE_INTERPRETER, IMAGE_TOOL_OUTPUT, WEB_SEARCH},
 };
 
 /// Counts a finished item of the type `kind`, if it is the call of a paid tool.
@@ -14,12 +14,27 @@ pub(super) fn count_item(kind: &str, action: Option<&RawValue>, facts: &mut Fact
         "web_search_call" if parse(action)["type"].as_str().is_none_or(|action| action == "search") => WEB_SEARCH,
         "x_search_call" => "x_search",
         "file_search_call" => "file_search",
-        "code_interpreter_call" => "code_interpreter",
+        "code_interpreter_call" => CODE_INTERPRETER,
         "image_generation_call" => IMAGE_CALLS,
         _ => return,
     };
     facts.count_metered(unit);
 }
+
+/// Notes the container of a finished item. A hosted shell has it in its `environment`, and is billed like the code interpreter.
+pub(super) fn note_container(id: Option<&RawValue>, environment: Option<&RawValue>, facts: &mut Facts) {
+    let of_shell = parse(environment)["container_id"].as_str().map(str::to_owned);
+    if of_shell.is_some() {
+        facts.count_metered(CODE_INTERPRETER);
+    }
+    let Some(id) = of_shell.or_else(|| parse(id).as_str().map(str::to_owned)) else { return };
+    let containers = &mut facts.extras().containers;
+    if containers.len() < MAX_CONTAINERS && !containers.contains(&id) {
+        containers.push(id);
+    }
+}
+
+const MAX_CONTAINERS: usize = 64;
 
 /// Reads `tool_usage`, which replaces what [`count_item`] counted.
 pub(super) fn read(tool_usage: &RawValue, facts: &mut Facts) {
