@@ -284,6 +284,7 @@ pub(crate) fn names_of(providers: &[ProviderConfig], models: &[ModelConfig]) -> 
         models: by_name,
         servers: servers().map(|(slug, _)| slug.clone()).collect(),
         discovered: servers().flat_map(|(_, server)| &server.models).map(|(_, slug)| slug.clone()).collect(),
+        vendors: providers.iter().filter_map(|one| Some((one.info.slug.clone(), &*one.info.built_in()?.info.slug))).collect(),
         data_policies: providers.iter().map(|provider| (provider.info.slug.clone(), provider.data_policy())).collect(),
         ..Names::default()
     }

@@ -1,5 +1,6 @@
 //! The resources: what `tidegate apply` sends to the control plane, and what a hot reload replaces on a standalone edge.
 
+mod cache_prices;
 mod defaults;
 mod endpoint;
 mod experiment;

@@ -75,6 +75,8 @@ pub(crate) struct Names {
     pub(crate) discovered: Vec<String>,
     /// What endpoints inherit, by the slug of their provider.
     pub(crate) data_policies: HashMap<String, DataPolicy>,
+    /// By provider, the built-in vendor that it is or inherits from.
+    pub(crate) vendors: HashMap<String, &'static str>,
     pub(crate) guardrails: Vec<String>,
     pub(crate) classes: Vec<String>,
     pub(crate) webhooks: Vec<String>,

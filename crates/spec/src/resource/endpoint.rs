@@ -7,14 +7,14 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 use smart_default::SmartDefault;
-use tidegate_catalog::Listings;
-use tidegate_ledger::{PriceTable, Rate};
+use tidegate_ledger::PriceTable;
 use tidegate_routing::residency::{country_of, is_within, is_within_by_name};
 use tidegate_routing::{DataPolicy, ModalitySet, ParameterSet, Quantization, Tier};
 
+use super::cache_prices::inherit_cache_prices;
 use super::price::Prices;
 use crate::document::{Node, Place, Span, suggest};
-use crate::validator::{Names, Secrets, Validator};
+use crate::validator::{Names, Validator};
 use crate::value::{As, Convert, Date};
 
 /// One provider's deployment of one model.
@@ -231,7 +231,11 @@ impl Validator<'_> {
             retains: if stated.is_set("retains") { raw.data.retains } else { inherited.retains },
         };
         let has_discount = place.get("prices").is_set("discount");
-        Some(EndpointConfig { name, provider, model, tag, upstream_model, has_discount, data, ..raw })
+        let mut endpoint = EndpointConfig { name, provider, model, tag, upstream_model, has_discount, data, ..raw };
+        if let Some(vendor) = names.vendors.get(&endpoint.provider) {
+            inherit_cache_prices(&mut endpoint, vendor);
+        }
+        Some(endpoint)
     }
 
     fn endpoint_prices(&mut self, raw: &EndpointConfig, place: Place<'_>) {
@@ -241,17 +245,6 @@ impl Validator<'_> {
         }
         if !raw.price_changes.is_sorted_by(|a, b| a.from < b.from) {
             self.error(place.get("price_changes"), "the days are not in order", "list each day once, the earliest first");
-        }
-        // Only where a file is checked, so that an edge does not load the catalog for it.
-        if self.secrets == Secrets::Optional
-            && raw.prices.prompt != Rate::ZERO
-            && let Some(listed) = Listings::shipped().find((&raw.provider, &raw.model, ""))
-            && let Some((name, _)) = [("cache_read", raw.prices.cache_read), ("cache_write", raw.prices.cache_write)]
-                .into_iter()
-                .find(|(name, own)| own.is_none() && listed.has_price(name))
-        {
-            let help = format!("add `{name}`, or change only some fields under `providers.{}.catalog`", raw.provider);
-            self.warning(place.get("prices"), format!("no price for `{name}`, so those tokens are charged like any others"), help);
         }
     }
 

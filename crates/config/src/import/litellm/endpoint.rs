@@ -204,12 +204,6 @@ impl<'a> Deployment<'_, 'a> {
         if own.contains_key("units") {
             prices = json!({});
         } else if own.contains_key("prompt") || own.contains_key("completion") {
-            if prices.get("cache_read").is_some() && !own.contains_key("cache_read") {
-                self.note(
-                    ImportOutcome::Changed,
-                    "has prices of its own, so cached tokens cost as much as others: add `cache_read` if they do not",
-                );
-            }
             prices = without_empty(json!({ "prompt": prices["prompt"], "completion": prices["completion"] }));
         }
         let is_reported = reports_cost && own.is_empty();

@@ -303,3 +303,18 @@ def test_a_tier_without_a_price_costs_the_vendors_usual_multiple(price, tier, co
         usage = {"prompt_tokens": 1000, "completion_tokens": 200}
         record = gateway.record(ask(gateway, CHAT, "house/own", {}, chat(service_tier=tier, usage=usage)))
         assert (record["total_cost"], record["tidegate"]["usage_estimated"]) == (cost, bool(price) and tier != "default")
+
+
+@pytest.mark.parametrize(
+    ("upstream", "own", "cost"), [("claude-haiku-4-5", {}, 0.02), ("claude-haiku-4-5", {"cache_read": 1}, 0.1), ("claude-unknown", {}, 0.2)]
+)
+def test_an_own_endpoint_inherits_the_cache_prices_of_its_upstream_model(upstream, own, cost):
+    def config(url):
+        prices = {"prompt": 2, "completion": 0, **own}
+        entry = {"provider": "mine", "model": "house/own", "upstream_model": upstream, "context_length": 200_000, "prices": prices}
+        provider = {"inherits": "anthropic", "base_url": url, "credentials": ["none"]}
+        return {"providers": {"mine": provider}, "models": {"house/own": {}}, "endpoints": [entry]}
+
+    with scripted(config) as gateway:
+        cached = message(input_tokens=0, cache_read_input_tokens=100_000)
+        assert ask(gateway, MESSAGES, "house/own", {}, cached).json()["usage"]["cost"] == cost
