@@ -112,12 +112,18 @@ impl Bucket {
     /// How much may be used here at `now` by a key with this policy.
     #[inline]
     pub(crate) fn allowance(&self, now: Micros, policy: StoreDown) -> Allowance {
-        match self.share() {
+        let allowance = match self.share() {
             None => {
                 let elsewhere = self.share.as_ref().map_or(0, |share| share.in_ledger(|| self.period_start(now)));
                 Allowance::beside(&self.limit, elsewhere, None)
             }
             Some(share) => share.allowance(&self.limit, self.period_start(now), policy),
+        };
+        match self.limit.already_spent {
+            Some((spent, until)) if now < until => {
+                Allowance::beside(&self.limit, allowance.elsewhere.saturating_add(spent), allowance.floor)
+            }
+            _ => allowance,
         }
     }
 

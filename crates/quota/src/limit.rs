@@ -56,6 +56,9 @@ pub struct Limit {
     /// The most by which a grant raises `amount` for one person.
     #[serde(skip)]
     pub max_grant: Option<u64>,
+    /// Micro-dollars that were spent at another gateway, and until when they count.
+    #[serde(skip)]
+    pub already_spent: Option<(u64, Micros)>,
     /// `model` with each name replaced by its slug, where that differs. `model` itself stays, because it names the counter.
     #[serde(skip)]
     pub model_slugs: Option<Arc<str>>,
@@ -91,6 +94,7 @@ impl Limit {
             of_person: false,
             fallback: None,
             max_grant: None,
+            already_spent: None,
             model_slugs: None,
             provider_slugs: None,
         }

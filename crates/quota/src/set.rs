@@ -423,6 +423,8 @@ fn out_of_range(limit: &Limit) -> Option<&'static str> {
         Some("it has both `time_zone` and `utc_offset_minutes`: keep one")
     } else if limit.excludes_cache_reads && !matches!(limit.dimension, Dimension::TokensPerMinute(TokenKind::Input | TokenKind::Both)) {
         Some("only `tokens_per_minute` and `input_tokens_per_minute` count cache reads: leave `exclude_cache_reads` out")
+    } else if limit.already_spent.is_some() && (!limit.dimension.is_spend() || limit.per_user) {
+        Some("only a budget without `per_user` takes `already_spent`: leave it out")
     } else if limit.funding == Funding::Prepaid && !limit.dimension.is_spend() {
         Some("only spend can be prepaid")
     } else {

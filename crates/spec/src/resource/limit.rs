@@ -10,7 +10,7 @@ use tidegate_quota::{Dimension, Limit, Scope, TokenKind, Window};
 
 use crate::document::Place;
 use crate::validator::{Names, Validator};
-use crate::value::{As, Convert, Decimal, Each};
+use crate::value::{As, Convert, Date, Decimal, Each};
 
 /// The written form of a field `limits`. [`Validator::limits`] gives them their scope.
 pub(super) type WrittenLimits = Vec<Each<WrittenLimit, Limit>>;
@@ -59,6 +59,12 @@ pub(super) struct WrittenLimit {
     /// The most US dollars that a team's owner can grant one person on top. Only for a workspace's budget with `per_user`, for all models.
     #[serde(with = "As::<Option<Dollars>>")]
     max_grant: Option<u64>,
+    /// US dollars of this budget that were spent at another gateway. They count until `already_spent_until`.
+    #[serde(with = "As::<Option<Dollars>>")]
+    already_spent: Option<u64>,
+    /// When the other gateway's budget would have reset.
+    #[serde(with = "As::<Option<Date>>")]
+    already_spent_until: Option<u64>,
     /// Burst size, for per-minute rates only. Default: 10 s worth of requests, 60 s worth of tokens.
     burst: Option<u64>,
     /// Prompt tokens that a provider reads from its cache do not count. For `tokens_per_minute` and `input_tokens_per_minute`.
@@ -95,7 +101,11 @@ impl Convert<Limit> for WrittenLimit {
             return Err(format!("{message}\ngive exactly one, such as `{{requests_per_minute: 60}}`; each limit is an item of its own"));
         };
         let unknown = |name| format!("`{name}` is not a time zone\nwrite a name of the IANA database, such as `America/New_York`");
+        if self.already_spent.is_some() != self.already_spent_until.is_some() {
+            return Err("`already_spent` and `already_spent_until` belong together\ngive both, or neither".to_owned());
+        }
         Ok(Limit {
+            already_spent: self.already_spent.zip(self.already_spent_until.map(|seconds| seconds * 1_000_000)),
             time_zone: self.time_zone.as_ref().map(|name| name.parse().map_err(|_| unknown(name))).transpose()?,
             model: counted(self.model, &self.models),
             provider: counted(self.provider, &self.providers),

@@ -161,6 +161,20 @@ def test_a_bedrock_guardrail_and_a_spent_model_budget_are_not_lost(world):
     assert result["keys"]["a"]["limits"] == [{"spend_total": "1.5", "model": result["endpoints"][0]["model"]}]
 
 
+def test_the_spend_of_the_present_period_is_carried_over(world):
+    budget = {"max_budget": 10, "budget_duration": "30d", "budget_reset_at": "2027-02-01T00:00:00"}
+    result, _ = world.imported(MODEL, [row("a", spend=3.5, **budget), row("b", spend=0, **budget)])
+    assert result["keys"]["a"]["limits"] == [{"spend_per_month": "10", "already_spent": "3.5", "already_spent_until": "2027-02-01"}]
+    assert result["keys"]["b"]["limits"] == [{"spend_per_month": "10"}]
+
+
+def test_a_model_without_a_price_is_free_only_at_an_own_host(world):
+    for model, is_free in [("anthropic/unheard-of", False), ("hosted_vllm/unheard-of, api_base: 'https://models.test/v1'", True)]:
+        result, _ = world.imported(MODEL.replace("openai/gpt-4o", model))
+        assert (float(result["endpoints"][0]["prices"]["completion"]) == 0) == is_free
+        world.result.unlink()
+
+
 def test_what_is_not_carried_over_is_listed_by_line_and_no_secret_is_copied(world):
     config = """model_list:
   - model_name: chat

@@ -12,6 +12,7 @@ use super::{TestResult, root, rust_files};
 
 /// Settings that loading converts, by the field or method that is read instead.
 const CONVERTED: &[(&str, &[&str])] = &[
+    ("already_spent", &["already_spent_until"]),
     ("cached_weight", &["cached_token_weight"]),
     ("excludes_cache_reads", &["exclude_cache_reads"]),
     ("detectors", &["detect"]),

@@ -50,6 +50,18 @@ impl Catalog {
         listings.get(listings.len() / 2).map(|line| Offer::of(line))
     }
 
+    /// The token prices of the vendor's median model with this output, for one that nobody lists. Another host may be an own server, which is free.
+    pub(super) fn usual_prices(&mut self, account: &Account, output: &Value) -> Option<Value> {
+        if account.is_own_server() || account.is_foreign {
+            return None;
+        }
+        let of_kind = self.offers(account).iter().filter(|offer| offer.output_modalities == *output);
+        let price = |prices: &Value| prices["prompt"].as_str().and_then(|price| price.parse::<f64>().ok()).unwrap_or_default();
+        let mut all: Vec<&Value> = of_kind.map(|offer| &offer.endpoint["prices"]).filter(|prices| price(prices) > 0.0).collect();
+        all.sort_by(|a, b| price(a).total_cmp(&price(b)));
+        all.get(all.len() / 2).map(|prices| serde_json::json!({ "prompt": prices["prompt"], "completion": prices["completion"] }))
+    }
+
     /// The offer of exactly this model, or else that of another snapshot of it.
     pub(super) fn find(&mut self, account: &Account, name: &str) -> Option<Offer> {
         let is_azure = [AZURE, FOUNDRY].contains(&account.vendor);

@@ -102,7 +102,7 @@ impl<'a> Deployment<'_, 'a> {
         Ok(output)
     }
 
-    pub(super) fn endpoint(&self, account: &Account, known: &Known, output: &Value) -> Result<Value, String> {
+    pub(super) fn endpoint(&self, account: &Account, known: &Known, output: &Value, catalog: &mut Catalog) -> Result<Value, String> {
         if known.upstream.is_empty() || known.upstream.contains('*') {
             return Err("its `model` is not the name of one model".to_owned());
         }
@@ -120,7 +120,16 @@ impl<'a> Deployment<'_, 'a> {
             }
             Source::Elsewhere(offer) => endpoint["prices"] = offer.endpoint["prices"].clone(),
             Source::PriceList(entry) => endpoint["prices"] = listed_prices(entry, output),
-            Source::Nothing => {}
+            Source::Nothing => {
+                let is_priced = account.reports_cost() || prices_of(output).into_iter().any(|(theirs, _)| self.setting(theirs).is_some());
+                if !is_priced && let Some(prices) = catalog.usual_prices(account, output) {
+                    self.note(
+                        ImportOutcome::Todo,
+                        "is in no price list, so it has the prices of its vendor's median model: set its `prices`",
+                    );
+                    endpoint["prices"] = prices;
+                }
+            }
         }
         // The endpoint would inherit the vendor's terms, which do not hold at another host.
         if account.is_foreign && account.vendor != "openai" && !tidegate_catalog::may_train(account.vendor) {

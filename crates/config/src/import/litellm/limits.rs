@@ -9,19 +9,26 @@ use super::{is_unset, without_empty};
 
 /// Amounts by the name of the limit and the slug of its model. Money is in micro-dollars.
 #[derive(Debug, Clone, Default)]
-pub(super) struct ImportedLimits(BTreeMap<(&'static str, Option<String>), u64>);
+pub(super) struct ImportedLimits(BTreeMap<(&'static str, Option<String>), Amount>);
+
+#[derive(Debug, Clone)]
+struct Amount {
+    limit: u64,
+    /// What was spent in the present period, and the day on which that ends.
+    spent: Option<(u64, String)>,
+}
 
 impl ImportedLimits {
     /// Adds the limits of a key, team, user or budget. `owner` is the row that has what was spent. The error names a limit that has no
     /// counterpart.
     pub(super) fn add_all(&mut self, row: &Value, owner: &Value, models: &Models) -> Result<(), String> {
-        self.add_row(row, None, spend(owner))?;
+        self.add_row(row, None, spend(owner), owner["budget_reset_at"].as_str().or(row["budget_reset_at"].as_str()))?;
         let windows = embedded(&row["budget_limits"]);
         if !windows.is_array() && !is_unset(&windows) {
             return Err("`budget_limits` is not a list".to_owned());
         }
         for window in windows.as_array().into_iter().flatten() {
-            self.add_row(window, None, 0.0)?;
+            self.add_row(window, None, 0.0, None)?;
         }
         for (slug, budget) in by_model(&embedded(&row["model_max_budget"]), models)? {
             let mut budget = if budget.is_object() { budget.clone() } else { json!({ "max_budget": budget }) };
@@ -32,7 +39,7 @@ impl ImportedLimits {
             }
             let by_name = embedded(&owner["model_spend"]);
             let of_model = by_name.as_object().into_iter().flatten().filter(|(name, _)| slug_of(name, models) == Some(slug));
-            self.add_row(&budget, Some(slug), of_model.filter_map(|(_, spent)| spent.as_f64()).sum())?;
+            self.add_row(&budget, Some(slug), of_model.filter_map(|(_, spent)| spent.as_f64()).sum(), None)?;
         }
         let metadata = embedded(&row["metadata"]);
         for (theirs, ours) in MODEL_RATES {
@@ -44,8 +51,8 @@ impl ImportedLimits {
         Ok(())
     }
 
-    /// Adds the limits that are plain fields of `row`.
-    pub(super) fn add_row(&mut self, row: &Value, model: Option<&str>, spent: f64) -> Result<(), String> {
+    /// Adds the limits that are plain fields of `row`. So much is `spent` in a period that `resets` at this time.
+    pub(super) fn add_row(&mut self, row: &Value, model: Option<&str>, spent: f64, resets: Option<&str>) -> Result<(), String> {
         for (theirs, ours) in RATES.into_iter().filter(|(theirs, _)| !row[theirs].is_null()) {
             self.set(ours, model, number(&row[theirs], theirs)? as u64);
         }
@@ -65,7 +72,12 @@ impl ImportedLimits {
             "30d" | "1mo" | "monthly" => ("spend_per_month", amount),
             other => return Err(format!("a budget per `{other}` is not one per day, week or month")),
         };
-        self.set(name, model, (amount * 1e6).round() as u64);
+        let [limit, spent] = [amount, spent].map(|dollars| (dollars * 1e6).round() as u64);
+        let spent = match resets.and_then(|time| time.get(..10)) {
+            Some(day) if spent > 0 && name != "spend_total" => Some((spent, day.to_owned())),
+            _ => None,
+        };
+        self.keep_lower(name, model, Amount { limit, spent });
         Ok(())
     }
 
@@ -75,22 +87,31 @@ impl ImportedLimits {
 
     /// Whether no request would be admitted.
     pub(super) fn admits_nothing(&self) -> bool {
-        self.0.values().any(|amount| *amount == 0)
+        self.0.values().any(|amount| amount.limit == 0)
     }
 
     /// The items of `limits`. An amount of 0 is no valid limit; see [`ImportedLimits::admits_nothing`].
     pub(super) fn entries(&self) -> Vec<Value> {
-        let entries = self.0.iter().filter(|(_, amount)| **amount > 0).map(|((name, model), amount)| {
-            let dollars =
-                || format!("{}.{:06}", amount / 1_000_000, amount % 1_000_000).trim_end_matches('0').trim_end_matches('.').to_owned();
-            without_empty(json!({ *name: if name.starts_with("spend") { json!(dollars()) } else { json!(amount) }, "model": model }))
+        let dollars =
+            |micro: u64| format!("{}.{:06}", micro / 1_000_000, micro % 1_000_000).trim_end_matches('0').trim_end_matches('.').to_owned();
+        let entries = self.0.iter().filter(|(_, amount)| amount.limit > 0).map(|((name, model), Amount { limit, spent })| {
+            let limit = if name.starts_with("spend") { json!(dollars(*limit)) } else { json!(limit) };
+            let (spent, until) = spent.as_ref().map(|(spent, until)| (dollars(*spent), until)).unzip();
+            without_empty(json!({ *name: limit, "model": model, "already_spent": spent, "already_spent_until": until }))
         });
         entries.collect()
     }
 
+    fn set(&mut self, name: &'static str, model: Option<&str>, limit: u64) {
+        self.keep_lower(name, model, Amount { limit, spent: None });
+    }
+
     /// Of two limits of one kind, the lower holds.
-    fn set(&mut self, name: &'static str, model: Option<&str>, amount: u64) {
-        self.0.entry((name, model.map(str::to_owned))).and_modify(|known| *known = amount.min(*known)).or_insert(amount);
+    fn keep_lower(&mut self, name: &'static str, model: Option<&str>, amount: Amount) {
+        let key = (name, model.map(str::to_owned));
+        if self.0.get(&key).is_none_or(|known| amount.limit < known.limit) {
+            self.0.insert(key, amount);
+        }
     }
 }
 

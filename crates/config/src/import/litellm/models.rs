@@ -197,7 +197,7 @@ impl<'c, 'a> Deployment<'c, 'a> {
             if models.groups.get(&name).is_some_and(|group| group.output_modalities != output) {
                 return Err("it is another kind of model than the first deployment of this name".to_owned());
             }
-            let endpoint = self.endpoint(account, &known, &output)?;
+            let endpoint = self.endpoint(account, &known, &output, catalog)?;
             endpoints.push((account, name, output, known, endpoint));
         }
         // Unsupported fields are always dropped, and an id means nothing outside LiteLLM.

@@ -80,7 +80,7 @@ pub(super) fn global_limits(cx: &Context<'_>) -> ImportedLimits {
     let added = duration.and_then(|duration| Ok((cx.number(node)?, duration))).and_then(|(amount, duration)| {
         // 0 is LiteLLM's default, and means no budget.
         if amount > 0.0 {
-            limits.add_row(&json!({ "max_budget": amount, "budget_duration": duration }), None, 0.0)?;
+            limits.add_row(&json!({ "max_budget": amount, "budget_duration": duration }), None, 0.0, None)?;
             cx.source.note(node, ImportOutcome::Changed, "`max_budget` limits the organization `litellm` only, and starts from 0");
         }
         Ok(())

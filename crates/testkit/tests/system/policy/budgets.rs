@@ -151,3 +151,15 @@ async fn a_restart_refills_no_end_users_budget_and_the_totals_have_no_names() {
         assert!(!String::from_utf8_lossy(&bytes).contains("customer-1"), "{path:?}");
     }
 }
+
+#[tokio::test]
+async fn what_was_spent_at_another_gateway_counts_until_its_reset() {
+    let world = World::new();
+    let key =
+        |spent: f64, until: &str| json!({ "limits": [{ "spend_per_month": 0.3, "already_spent": spent, "already_spent_until": until }] });
+    let edge = world.edge(json!({ "keys": { "ann": key(0.3, "2999-01-01"), "bob": key(0.3, "2020-01-01") } })).await;
+    assert_eq!(until_spent(&edge.key("ann"), &chat("test/gpt", "Hi")).await, 0);
+    assert_eq!(edge.key("ann").get("/v1/key").await.json()["data"]["tidegate"]["limits"][0]["used"], 0.3);
+    assert!(until_spent(&edge.key("bob"), &chat("test/gpt", "Hi")).await > 1);
+    edge.stop().await;
+}
