@@ -5,6 +5,7 @@
 
 mod backup;
 mod builtin_providers;
+mod catalog_refresh;
 mod change;
 mod cluster;
 mod configuration;

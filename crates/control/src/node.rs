@@ -278,6 +278,7 @@ impl Node {
 
         let migrator = Migrator { standing: Arc::clone(&standing), admin: api.clone(), edges: edges.clone(), read_limits };
         tasks.spawn("migrate", migrator.run(tasks.shutdown().clone()));
+        tasks.spawn("catalog-refresh", api.clone().refresh_catalog(tasks.shutdown().clone()));
         if let Some(level) = config.finalize_feature_level {
             tasks.spawn("finalize", api.upgrades().finalize_when_supported(level, tasks.shutdown().clone()));
         }

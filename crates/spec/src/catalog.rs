@@ -18,6 +18,11 @@ use tidegate_runtime::text_file;
 
 use crate::file::File;
 
+/// The day of the prices in this binary's catalog, such as `2027-01-08`.
+pub fn shipped_day() -> &'static str {
+    &tidegate_catalog::Listings::shipped().header.updated
+}
+
 /// The providers that a key in the environment switches on. An upgrade must not send prompts to a company that nobody chose, so this never grows.
 pub fn providers_by_environment() -> impl Iterator<Item = &'static str> {
     let slugs = "openai anthropic google-ai-studio xai mistral deepseek groq cerebras sambanova together fireworks deepinfra nebius moonshot z-ai \

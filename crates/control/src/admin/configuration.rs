@@ -139,6 +139,7 @@ async fn run(admin: Admin, context: WriteContext, request: ChangeRequest, source
         upserts: BTreeMap::new(),
         from_catalog: BTreeMap::new(),
         catalog: catalog.map_or(CatalogUse::Never, |CatalogChoice::Shipped| CatalogUse::Always),
+        refreshed: BTreeSet::new(),
         removes: BTreeSet::new(),
         prune,
     };

@@ -14,7 +14,7 @@ use tidegate_proto::Kind;
 use tidegate_proto::v1::FieldManager;
 use tidegate_spec::resource::drop_retired;
 
-pub(super) use catalog::CatalogUse;
+pub(super) use catalog::{CatalogUse, not_newer_than};
 
 use super::validation::Changes;
 use crate::log::ownership::{CATALOG, Conflict, Managed, Writer, holds};
@@ -28,6 +28,8 @@ pub(super) struct Intent {
     pub(super) from_catalog: BTreeMap<Id, Value>,
     /// Whether this node adds its catalog's entries for the providers among the upserts.
     pub(super) catalog: CatalogUse,
+    /// Providers whose entries from the catalog are brought up to this node's. None of those entries is removed.
+    pub(super) refreshed: BTreeSet<Id>,
     pub(super) removes: BTreeSet<Id>,
     /// Also removes the writer's resources that are not among the upserts.
     pub(super) prune: bool,

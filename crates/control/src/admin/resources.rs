@@ -237,6 +237,7 @@ impl Request<'_> {
             upserts: BTreeMap::new(),
             from_catalog: BTreeMap::new(),
             catalog: CatalogUse::Never,
+            refreshed: BTreeSet::new(),
             removes: BTreeSet::new(),
             prune: false,
         })

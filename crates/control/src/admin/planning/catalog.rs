@@ -11,8 +11,8 @@ use tidegate_proto::Kind;
 use tidegate_spec::catalog::Supplied;
 
 use super::{Planner, parse, reference};
-use crate::log::ownership::{Managed, Mode, Writer, holds, list_fields, manages};
-use crate::log::state::Id;
+use crate::log::ownership::{CATALOG, Managed, Mode, Writer, holds, list_fields, manages};
+use crate::log::state::{Id, State};
 
 /// Whether a node adds its catalog's entries for a provider.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -38,7 +38,8 @@ impl Planner<'_> {
         let intent = self.intent;
         let upserted = intent.upserts.keys().filter(|id| id.kind() == Some(Kind::Provider));
         let providers: BTreeSet<Id> = upserted.filter(|id| self.uses_catalog(id)).cloned().collect();
-        let Expansion { mut entries, priced, day } = self.expanded(providers.iter().filter_map(|id| Some((id, self.body(id)?))));
+        let expanded = providers.union(&intent.refreshed);
+        let Expansion { mut entries, priced, day } = self.expanded(expanded.filter_map(|id| Some((id, self.body(id)?))));
         entries.extend(intent.from_catalog.clone());
         entries.retain(|id, _| !intent.upserts.contains_key(id) && !intent.removes.contains(id));
         self.supplied = entries.keys().cloned().collect();
@@ -150,6 +151,15 @@ fn retire_last(model: &mut Value, stored: &Value) {
         (Some(_), None) => drop(model.as_object_mut().and_then(|model| model.remove("retires"))),
         (Some(_), Some(_)) | (None, _) => {}
     }
+}
+
+/// The providers that have entries from a catalog which is not newer than that of this `day`.
+pub(in crate::admin) fn not_newer_than(day: &str, state: &State) -> BTreeSet<Id> {
+    let is_from_catalog = |id: &Id| state.managers(id).iter().any(|manager| manager.name == CATALOG && holds(manager));
+    let endpoints = state.newest().of_kind(Kind::Endpoint).filter(|(id, _)| is_from_catalog(id));
+    let mut providers: BTreeSet<Id> = endpoints.filter_map(|(_, endpoint)| provider_of(&parse(&endpoint.body))).collect();
+    providers.retain(|id| state.newest().get(id).is_some_and(|one| parse(&one.body)[PRICES_UPDATED].as_str().is_none_or(|own| own <= day)));
+    providers
 }
 
 fn provider_of(endpoint: &Value) -> Option<Id> {
