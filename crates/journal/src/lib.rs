@@ -16,6 +16,7 @@ pub mod disk;
 pub mod entry;
 pub mod files;
 pub mod frame;
+pub mod issuer_names;
 pub mod metrics;
 pub mod objects;
 pub mod progress;

@@ -14,6 +14,7 @@ use tidegate_history::totals::{Feed, Question, Reader, Seal, Series, Staged, Tot
 use tidegate_ledger::{BudgetMark, Generation, Period, RecentTotals, Retention, Row, RunningTotals, UsageTotals};
 
 use crate::checkpoint::{self, Checkpoint, SumsFile, WriteRow};
+use crate::issuer_names::IssuerNames;
 use crate::recover::{self, Recovered};
 use crate::segment::{self, Position};
 use crate::usage::outbox;
@@ -28,6 +29,8 @@ pub struct OwnTotals {
     is_new: bool,
     /// See [`OwnTotals::budget_name`].
     budget_key: Mutex<Option<[u8; 32]>>,
+    /// Under which names these totals have the tokens of an identity provider.
+    pub issuer_names: IssuerNames,
 }
 
 impl OwnTotals {
@@ -39,6 +42,7 @@ impl OwnTotals {
             directory: None,
             retention,
             is_new: true,
+            issuer_names: IssuerNames::default(),
             budget_key: Mutex::default(),
         })
     }
@@ -53,6 +57,7 @@ impl OwnTotals {
             directory: Some(directory.to_owned()),
             retention,
             is_new: false,
+            issuer_names: IssuerNames::open(directory),
             budget_key: Mutex::default(),
         };
         let mut recovered = recover::recover(directory, checkpoint, &mut |generation| totals.add(generation))?;

@@ -8,7 +8,7 @@ import re
 import time
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import nullcontext
+from contextlib import closing, nullcontext
 
 import pytest
 from caching_vendor import CLAUDE, GPT, CachingVendor
@@ -259,6 +259,19 @@ def test_a_grant_and_a_raised_limit_work_at_once_and_a_renamed_issuer_refills_no
     company.regions.apply(company.config)
     for edge in EDGES:
         person.await_count(edge=edge)
+
+
+def test_a_renamed_issuer_refills_nothing_at_a_standalone_edge(company, tmp_path):
+    entry = company.config["issuers"][next(iter(company.config["issuers"]))] | {"mappings": [{"policy": {"limits": [{"spend_per_week": 1}]}}]}
+    with closing(Regions(tmp_path)) as alone:
+        person = Person(company.vendor, alone, "lonely", company.vendor.token("lonely", "guests"), 1)
+        for name in ("first", "second", "third"):
+            providers = {"openai": company.config["providers"]["openai"]}
+            alone.start_node("edge", "eu-1", {"listeners": [{"address": alone.address("eu-1")}], "catalog": "shipped", "providers": providers, "issuers": {name: entry}})
+            alone.await_response("eu-1", "eu-1 operations", "/readyz")
+            assert Agent(person, context=100).ask(output=4_000) == 200
+            person.await_count()
+            alone.processes["eu-1"].stop()
 
 
 def test_a_key_in_use_announces_its_expiry(company):

@@ -4,6 +4,7 @@ use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
+use tidegate_identity::PersonId;
 use tidegate_journal::region::{RegionLedger, owner_of};
 use tidegate_journal::segment::Directory;
 use tidegate_journal::totals::OwnTotals;
@@ -159,6 +160,23 @@ pub(crate) fn budgets<'k>(
     all
 }
 
+/// A person's usage IDs, each with its organization, and those that their tokens had before an entry of `issuers` was renamed.
+fn with_former_ids(ids: &[(Option<Arc<str>>, Arc<str>)], spent: &Spent<'_>) -> Vec<(Option<Arc<str>>, Arc<str>)> {
+    let issuers = &spent.state.config.issuers;
+    let mut all = ids.to_vec();
+    for (organisation, id) in ids {
+        let Some((name, subject)) = PersonId::split_usage_key(id) else { continue };
+        let Some(entry) = issuers.iter().find(|entry| entry.name == name) else { continue };
+        for former in spent.own.issuer_names.with(&entry.issuer, name) {
+            let id = (organisation.clone(), PersonId::new(&entry.issuer, subject).usage_key(&former).into());
+            if issuers.iter().all(|entry| entry.name != former) && !all.contains(&id) {
+                all.push(id);
+            }
+        }
+    }
+    all
+}
+
 /// For a budget that is wanted, the time from which its spend counts.
 type Since<'a> = &'a mut dyn FnMut(&Arc<Bucket>, Period) -> Option<u64>;
 
@@ -204,13 +222,14 @@ impl Budgets {
             let Some(since_us) = since(bucket, period) else { continue };
             // All limits of a token are its person's. A personal key may have some of its own.
             let is_of_person = if limit.scope == Scope::Key { limit.of_person || limits.person().is_none() } else { limit.per_user };
+            let part = |(organisation, key): &(Option<Arc<str>>, Arc<str>)| Part {
+                owner: owner_of(organisation.as_ref(), key),
+                filter: Filter { key: Some(key.to_string()), ..filter.clone() },
+            };
             let parts: Vec<Part> = match account.person.as_ref().filter(|_| is_of_person) {
-                Some(person) => {
-                    let part = |(organisation, key): &(Option<Arc<str>>, Arc<str>)| Part {
-                        owner: owner_of(organisation.as_ref(), key),
-                        filter: Filter { key: Some(key.to_string()), ..filter.clone() },
-                    };
-                    person.spenders.iter().map(part).collect()
+                Some(person) => with_former_ids(&person.spenders, spent).iter().map(part).collect(),
+                None if filter.key.as_deref() == Some(key) => {
+                    with_former_ids(&[(account.organisation.clone(), key.into())], spent).iter().map(part).collect()
                 }
                 None => vec![Part { owner: owner_of(account.organisation.as_ref(), key), filter }],
             };
