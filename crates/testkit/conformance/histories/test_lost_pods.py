@@ -1,13 +1,17 @@
 """What the vendor bills reaches the totals although an edge's disk ends with it."""
 
+import random
 import shutil
+import subprocess
 import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, suppress
 
 import pytest
-from caching_vendor import CLAUDE
+from caching_vendor import CLAUDE, GPT
 from people import Agent
-from test_budgets import Company
+from regions import EDGES
+from test_budgets import Company, is_whole
 
 from server import wait_until
 
@@ -16,13 +20,23 @@ pytestmark = pytest.mark.timeout(300)
 
 @pytest.fixture
 def company(tmp_path):
+    """Each edge has a small disk of its own, as a pod has."""
     company = Company(tmp_path)
-    try:
+    with ExitStack() as ends:
+        for edge in EDGES:
+            (tmp_path / edge).mkdir()
+            subprocess.run(["mount", "-t", "tmpfs", "-o", "size=128m", "tmpfs", tmp_path / edge], check=True)
+            ends.callback(subprocess.run, ["umount", "--lazy", tmp_path / edge])
+        ends.callback(company.vendor.stop)
+        ends.callback(company.regions.close)
         company.regions.open(company.config)
         yield company
-    finally:
-        company.regions.close()
-        company.vendor.stop()
+
+
+def delete_disk(regions, edge):
+    # The mount point stays.
+    shutil.rmtree(regions.folder / edge, ignore_errors=True)
+    shutil.rmtree(regions.folder / f"{edge}-state")
 
 
 def usage_of(company, person):
@@ -38,7 +52,7 @@ def test_a_pod_that_is_drained_without_control_nodes_loses_nothing(company):
     regions.processes["control"].kill()
     assert {Agent(person).ask("eu-2") for _ in range(3)} == {200}
     regions.processes["eu-2"].stop()
-    shutil.rmtree(regions.folder / "eu-2")
+    delete_disk(regions, "eu-2")
     regions.restart_control()
     wait_until("totals", lambda: usage_of(company, person)[0] != pytest.approx(person.billed()), 60)
 
@@ -65,3 +79,52 @@ def test_the_open_stream_of_a_lost_pod_is_charged_and_counts_once_if_its_disk_re
     regions.restart_edge("eu-2")
     wait_until("return", lambda: "gaps" in usage_of(company, person)[1])
     wait_until("one charge", lambda: usage_of(company, person)[0] != pytest.approx(charged))
+
+
+@pytest.mark.parametrize("seed", range(6 if is_whole else 1))
+def test_budgets_and_totals_have_the_invoice_after_a_random_day_of_faults(company, seed):
+    rng = random.Random(seed)
+    regions = company.regions
+    agents = [Agent(company.person("global-30"), model, 5_000) for model in (GPT, CLAUDE)]
+
+    def work():
+        assert {agent.ask(edge) for agent in agents for edge in rng.sample(EDGES, len(EDGES))} == {200}
+
+    def await_totals():
+        for agent in agents:
+            wait_until("totals", lambda person=agent.person: usage_of(company, person)[0] != pytest.approx(person.billed()), 60)
+
+    def replace(edge):
+        delete_disk(regions, edge)
+        regions.restart_edge(edge)
+
+    def lose_pod(edge):
+        # It would take its last 2 s along.
+        await_totals()
+        regions.processes[edge].kill()
+        replace(edge)
+
+    def drain_pod(edge):
+        regions.processes[edge].stop()
+        replace(edge)
+
+    def fill_disk(edge):
+        ballast = regions.folder / edge / "ballast"
+        with suppress(OSError):
+            ballast.write_bytes(bytes(128 << 20))
+        work()
+        ballast.unlink()
+
+    def wipe_redis(edge):
+        subprocess.run(["redis-cli", "-p", regions.address(f"redis-{edge[:2]}").partition(":")[2], "flushall"], check=True)
+
+    for fault in rng.sample([lose_pod, drain_pod, fill_disk, wipe_redis], 4):
+        work()
+        edge = rng.choice(EDGES)
+        print(fault.__name__, edge)
+        fault(edge)
+    work()
+    await_totals()
+    for agent in agents:
+        for edge in EDGES:
+            agent.person.await_count(edge=edge)
