@@ -158,7 +158,7 @@ pub struct Cache {
 }
 
 /// The table `[likely_prices]`.
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct LikelyPrices {
     /// By service tier, the usual percentage of the standard price.

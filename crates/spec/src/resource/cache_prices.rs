@@ -17,6 +17,7 @@ pub(super) fn inherit_cache_prices(endpoint: &mut EndpointConfig, vendor: &str) 
     if !listing.has_price("cache_read") {
         return;
     }
+    endpoint.inherits_cache_prices = true;
     let listed = listing.prices();
     fill(&mut endpoint.prices, &listed);
     for change in &mut endpoint.price_changes {

@@ -46,6 +46,9 @@ pub struct EndpointConfig {
     /// `prices` has a `discount`, so that of the provider does not apply.
     #[serde(skip)]
     pub has_discount: bool,
+    /// The cache prices in `prices` are from the catalog.
+    #[serde(skip)]
+    pub inherits_cache_prices: bool,
     /// Maximum tokens of prompt and response together.
     pub context_length: u32,
     /// Maximum prompt tokens, as shown in model lists. Default: `context_length`.
@@ -127,6 +130,7 @@ impl EndpointConfig {
             price_changes: Vec::new(),
             extra_body: None,
             has_discount: false,
+            inherits_cache_prices: false,
             context_length,
             max_input: None,
             max_output: None,

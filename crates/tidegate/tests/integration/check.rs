@@ -37,8 +37,18 @@ fn it_names_only_the_changes_of_this_release_that_apply() {
     provisioned[1]["provisioned"] = true.into();
     let preferring = |preferences: Value| json!({ "endpoints": mixed, "defaults": { "anonymous": true, "preferences": preferences } });
     let guarded = |scan: &str| json!({ "guardrails": { "mail": { "action": "block", "detect": ["email"], "scan": scan } } });
+    let at_vendor = |vendor: &str, upstream: &str| {
+        let mut own = endpoint(vendor, true);
+        own["upstream_model"] = upstream.into();
+        json!({ "providers": { vendor: { "credentials": ["none"] } }, "endpoints": [own] })
+    };
+    let dated = json!({ "a": { "base_url": "https://models.test/v1", "credentials": ["none"], "prices_updated": "2999-01-01" } });
     for (more, expected) in [
         (json!({}), None),
+        (json!({ "providers": dated }), Some("get this release's prices")),
+        (at_vendor("openai", "unknown"), Some("are charged a likely one at openai")),
+        (at_vendor("groq", "openai/gpt-oss-120b"), Some("get the catalog's discount at test/one@groq")),
+        (at_vendor("groq", "unknown"), None),
         (json!({ "defaults": {} }), Some("lists of models and providers need an API key")),
         (json!({ "defaults": { "publish_models": true } }), None),
         (json!({ "operations": { "address": "0.0.0.0:9090" } }), Some("of the operations port need")),

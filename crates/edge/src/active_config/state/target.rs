@@ -95,6 +95,7 @@ impl Target {
             prices: self.prices.clone(),
             price_changes: Vec::new(),
             has_discount: true,
+            inherits_cache_prices: false,
             extra_body: self.extra_body.as_ref().and_then(|fields| serde_json::to_string(fields).ok()),
             context_length: spec.context_length,
             max_input: Some(self.max_input),

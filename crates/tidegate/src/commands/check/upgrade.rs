@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tidegate_admin::words;
 use tidegate_config::Config;
-use tidegate_edge::config::{EdgeConfig, MeshConfig};
+use tidegate_edge::config::{EdgeConfig, MeshConfig, ProviderConfig};
 use tidegate_routing::{Intent, ModelIndex, Plan, Timestamp};
 use tidegate_runtime::ops::OpsAddress;
 use tidegate_spec::fault::{Fault, FaultEffect};
@@ -43,6 +43,7 @@ pub(super) fn notes(config: &Config, faults: &[Fault], is_for_server: bool) -> V
     if has_default_budgets(mesh) {
         notes.push("all regions and edges of a mesh share each budget from its next period on, unless it has `global: false`".to_owned());
     }
+    notes.extend(price_notes(mesh));
     let reordered = reordered_models(mesh);
     if !reordered.is_empty() {
         notes.push(format!("endpoints that may train on prompts are tried after the others for {}", words::list(&reordered, SHOWN)));
@@ -54,6 +55,26 @@ pub(super) fn notes(config: &Config, faults: &[Fault], is_for_server: bool) -> V
     let signs_people_in = config.process.console.as_ref().is_some_and(|console| console.oidc.is_some()) || !mesh.role_bindings.is_empty();
     if signs_people_in {
         notes.push(PERSONAL_KEYS.to_owned());
+    }
+    notes
+}
+
+fn price_notes(mesh: &MeshConfig) -> Vec<String> {
+    let mut notes = Vec::new();
+    let slugs = |is_wanted: fn(&ProviderConfig) -> bool| {
+        mesh.providers.iter().filter(|one| is_wanted(one)).map(|one| one.info.slug.clone()).collect::<Vec<_>>()
+    };
+    let listed = slugs(|provider| provider.prices_updated.is_some());
+    if !listed.is_empty() {
+        notes.push(format!("entries from the catalog get this release's prices, also without `apply`, at {}", words::list(&listed, SHOWN)));
+    }
+    let estimating = slugs(|provider| provider.info.built_in().is_some_and(|vendor| vendor.likely_prices != Default::default()));
+    if !estimating.is_empty() {
+        notes.push(format!("tiers and containers without a price are charged a likely one at {}", words::list(&estimating, SHOWN)));
+    }
+    let inheriting: Vec<String> = mesh.endpoints.iter().filter(|one| one.inherits_cache_prices).map(|one| one.name.clone()).collect();
+    if !inheriting.is_empty() {
+        notes.push(format!("cached tokens get the catalog's discount at {}", words::list(&inheriting, SHOWN)));
     }
     notes
 }
