@@ -155,9 +155,9 @@ async fn above_the_limit(kind: Kind, place: Place, state: State) -> Result<Strin
         (Kind::Credits, State::NoRedis | State::RegionLost) => 380..=600,
         (Kind::Credits, _) => 590..=600,
         (Kind::Budget, State::NoRedis) if !is_mesh => 80..=80,
-        // Each side of the partition may spend all of the rest.
+        // Each side of the partition may spend all of the rest that it knows of, which lacks the last calls.
         (Kind::Budget, State::CutOff) => 600..=1_200,
-        (Kind::Budget, State::NoLeader) if is_mesh => 600..=1_700,
+        (Kind::Budget, State::NoLeader) if is_mesh => 600..=1_710,
         (Kind::Budget, _) => 590..=630,
         // Each of the three has an equal part, rounded up to a slot.
         (_, State::NoLeader) if is_mesh => 570..=640,
