@@ -60,7 +60,7 @@ pub struct Generation {
     pub native_finish_reason: Option<String>,
     /// Tokens by the provider's count.
     pub usage: Usage,
-    /// `usage` was estimated from bytes because the provider never reported it.
+    /// `usage` was estimated because the provider never reported it, or a price was.
     pub usage_estimated: bool,
     /// What the response costs, by the list prices of the endpoint that served.
     pub charge: Charge,
