@@ -1,7 +1,9 @@
 //! How many requests of one client may run on their likely cost.
 //!
 //! That cost is a guess from earlier responses, and a burst can prove it wrong many times over before the first one ends. So a client earns it: a few
-//! requests always run on it, and each one that ends near its estimate lets one more. The others reserve their worst case, or wait here.
+//! requests always run on it, and more do once others have ended near their estimates. The others reserve their worst case, or wait here.
+
+mod rounds;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -9,6 +11,8 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use tidegate_quota::Usage;
 use tokio::sync::{MutexGuard, Notify};
+
+use self::rounds::Rounds;
 
 /// The running and waiting requests of a client that has a postpaid budget.
 #[derive(Debug, Default)]
@@ -25,8 +29,7 @@ struct Window {
     running: u32,
     /// Those of them that have reserved their likely cost.
     on_estimate: u32,
-    /// So many may do that beyond [`ALWAYS`]. Never more than run, so that a quiet client has earned nothing for its next burst.
-    earned: f32,
+    rounds: Rounds,
     waiting: u32,
     /// In micro-dollars: what those on their likely cost have reserved, and what the last request to end has cost.
     reserved: u64,
@@ -49,6 +52,9 @@ struct Ended {
 pub(crate) struct Running {
     of: Arc<Earned>,
     is_on_estimate: bool,
+    round: u32,
+    /// It reserves its likely cost times this.
+    pub(crate) factor: f32,
     /// In micro-dollars.
     likely_cost: u64,
     /// Once it is known.
@@ -74,14 +80,13 @@ impl Earned {
             }
             window.is_burst = false;
         }
-        window.begin_on_estimate();
-        Some(self.running(true))
+        Some(self.begin(&mut window, true))
     }
 
-    /// Starts a request that has reserved its worst case.
-    pub(crate) fn on_worst_case(self: &Arc<Self>) -> Running {
-        self.window.lock().running += 1;
-        self.running(false)
+    /// Starts a request that reserves its worst case. Also returns how many run with it.
+    pub(crate) fn on_worst_case(self: &Arc<Self>) -> (Running, u32) {
+        let mut window = self.window.lock();
+        (self.begin(&mut window, false), window.running)
     }
 
     pub(crate) fn wait(self: &Arc<Self>) -> Waiting<'_> {
@@ -89,8 +94,15 @@ impl Earned {
         Waiting(self)
     }
 
-    fn running(self: &Arc<Self>, is_on_estimate: bool) -> Running {
-        Running { of: Arc::clone(self), is_on_estimate, likely_cost: 0, cost: None }
+    fn begin(self: &Arc<Self>, window: &mut Window, is_on_estimate: bool) -> Running {
+        let factor = window.factor();
+        window.running += 1;
+        if is_on_estimate {
+            window.on_estimate += 1;
+            window.is_burst |= !window.has_room();
+        }
+        let round = window.rounds.begin(window.running);
+        Running { of: Arc::clone(self), is_on_estimate, round, factor, likely_cost: 0, cost: None }
     }
 }
 
@@ -108,8 +120,12 @@ impl<'a> Waiting<'a> {
 
     /// Starts the first in the line on its likely cost.
     pub(crate) fn on_estimate(&self) -> Running {
-        self.0.window.lock().begin_on_estimate();
-        self.0.running(true)
+        self.0.begin(&mut self.0.window.lock(), true)
+    }
+
+    /// The [`Running::factor`] that it would get.
+    pub(crate) fn factor(&self) -> f32 {
+        self.0.window.lock().factor()
     }
 
     /// Waits until a running request has ended, perhaps before this call.
@@ -153,8 +169,11 @@ impl Drop for Running {
                 window.note_ended(Ended { reserved: self.likely_cost, cost }, Instant::now());
             }
         }
-        window.learn(self.cost.map(|cost| cost as f32 / self.likely_cost.max(1) as f32));
-        if window.waiting > 0 {
+        window.rounds.end(self.round, self.likely_cost, self.cost);
+        if window.running == 0 && window.waiting == 0 {
+            // A quiet client has earned nothing for its next burst.
+            window.rounds = Rounds::default();
+        } else if window.waiting > 0 && (self.is_on_estimate || self.cost.is_some()) {
             self.of.ended.notify_one();
         }
     }
@@ -162,13 +181,11 @@ impl Drop for Running {
 
 impl Window {
     fn has_room(&self) -> bool {
-        self.on_estimate < ALWAYS + self.earned as u32
+        self.on_estimate < ALWAYS + self.rounds.earned
     }
 
-    fn begin_on_estimate(&mut self) {
-        self.on_estimate += 1;
-        self.running += 1;
-        self.is_burst |= !self.has_room();
+    fn factor(&self) -> f32 {
+        if self.on_estimate < ALWAYS { 1.0 } else { self.rounds.overrun.max(1.0) }
     }
 
     /// Running requests may be like the last one that has ended, and the cost of ended ones takes a moment to reach the counters.
@@ -190,13 +207,6 @@ impl Window {
             self.ended_since = Some(now);
         }
         self.ended[0] = self.ended[0].and(one);
-    }
-
-    /// A request within its estimate earns one more, and one of 3 times the cost takes one away. So right estimates earn, however much single
-    /// requests vary.
-    fn learn(&mut self, overrun: Option<f32>) {
-        let gain = overrun.map_or(0.0, |overrun| (2.0 - overrun).min(1.0));
-        self.earned = (self.earned + gain).clamp(0.0, self.running as f32);
     }
 }
 
@@ -242,10 +252,26 @@ mod tests {
 
     #[test]
     fn only_responses_near_their_estimate_let_more_run() {
-        assert_eq!(running_after(|_| cost(100)), 108, "each lets one more");
-        assert!(running_after(|number| cost(if number % 10 == 0 { 550 } else { 50 })) > 50, "the mean is right");
+        assert!(running_after(|_| cost(100)) > 24, "each round lets more");
+        assert!(running_after(|number| cost(if number % 10 == 0 { 550 } else { 50 })) > 16, "the mean is right");
         assert_eq!(running_after(|_| cost(1_000)), 8, "the estimate is wrong");
         assert_eq!(running_after(|_| Usage::default()), 8, "errors prove nothing");
+    }
+
+    #[test]
+    fn short_responses_earn_nothing_while_a_long_one_runs_and_then_it_sets_what_is_reserved() {
+        let earned = Arc::<Earned>::default();
+        let mut running = fill(&earned);
+        let long = running.remove(0);
+        for _ in 0..50 {
+            running.remove(0).end(&cost(50));
+            running.extend(fill(&earned));
+        }
+        assert_eq!(running.len(), 7);
+
+        long.end(&cost(450));
+        let factors: Vec<f32> = fill(&earned).iter().map(|running| running.factor).collect();
+        assert!(factors.len() > 1 && factors[0] <= 1.0 && factors[1] > 2.5, "{factors:?}");
     }
 
     #[test]

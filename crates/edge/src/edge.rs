@@ -166,6 +166,7 @@ impl Edge {
                 tracing::warn!(%unfinished, "listeners did not close in time");
             }
             self.draining.begin(limits.drain);
+            self.shared.spend.quotas.gate().end_waits();
             // A little early, so that requests which end with an error still count as cut off.
             wait_until(limits.drain.saturating_sub(2 * DRAIN_POLL), || self.workers.open() == 0).await;
             let cut = self.workers.open();

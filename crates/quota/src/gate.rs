@@ -56,6 +56,7 @@ pub struct Gate {
     outage: parking_lot::Mutex<Outage>,
     /// Whether there is an outage, for calls that succeed.
     down: AtomicBool,
+    ends_waits: AtomicBool,
     /// When the present outage began.
     down_since: parking_lot::Mutex<Option<Instant>>,
     /// When the store last began to respond again.
@@ -125,6 +126,7 @@ impl Gate {
             work,
             outage: parking_lot::Mutex::default(),
             down: AtomicBool::new(false),
+            ends_waits: AtomicBool::new(false),
             down_since: parking_lot::Mutex::default(),
             back_since: parking_lot::Mutex::default(),
             tending: AtomicBool::new(false),
@@ -383,6 +385,16 @@ impl Gate {
     /// The error with which the store refuses commands, while it does.
     pub fn store_refusal(&self) -> Option<Refusal> {
         self.outage.lock().refusal().cloned()
+    }
+
+    /// From now on, requests do not wait their turn for long: this edge stops, and their clients can try another.
+    pub fn end_waits(&self) {
+        self.ends_waits.store(true, Ordering::Relaxed);
+    }
+
+    /// See [`Gate::end_waits`].
+    pub fn ends_waits(&self) -> bool {
+        self.ends_waits.load(Ordering::Relaxed)
     }
 
     /// Whether the store responds and takes writes.

@@ -293,6 +293,11 @@ impl LimitSet {
         Selection(selection.0 & !self.selection(Limit::is_postpaid_budget).0)
     }
 
+    /// The postpaid budgets that name a provider, and count this model.
+    pub fn postpaid_of_providers(&self, model: ForModel<'_>) -> Selection {
+        self.selection(|limit| limit.provider.is_some() && limit.is_postpaid_budget() && model.is_counted_by(limit))
+    }
+
     /// The further limits that apply to an attempt, after the request was reserved for the model `asked` and without a provider: limits that name
     /// this provider, and limits of another model that the request falls back to. A request that may be served by free models and by others was not
     /// reserved as a free one, so an attempt at a free model is counted as free here.
@@ -371,6 +376,11 @@ impl LimitSet {
     /// Whether a postpaid budget can reject a request.
     pub fn has_postpaid_budget(&self) -> bool {
         self.buckets.iter().any(|bucket| bucket.limit.is_postpaid_budget() && !bucket.limit.shadow)
+    }
+
+    /// Whether one of those counts all users together.
+    pub fn has_common_budget(&self) -> bool {
+        self.buckets.iter().any(|bucket| bucket.limit.is_postpaid_budget() && !bucket.limit.shadow && !bucket.limit.per_user)
     }
 
     /// The prepaid credits among these limits.

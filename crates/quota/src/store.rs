@@ -118,6 +118,8 @@ pub struct ReserveRequest<'a> {
 pub struct Terms {
     /// What postpaid budgets reserve for it.
     pub basis: Basis,
+    /// Budgets per user reserve the likely cost all the same.
+    pub spares_users: bool,
     /// If the whole balance of prepaid credits is less than its estimate but at least this, it reserves the balance. 0 never does.
     pub least_cost: u64,
     /// Its likely cost without the guesses that must not reject it. A postpaid budget of at least this amount serves it while anything is

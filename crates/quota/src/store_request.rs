@@ -236,7 +236,7 @@ impl<'a> Row<'a> {
             Basis::LikelyBeside { margin } => (0, margin),
             Basis::WorstCase { margin } => (request.estimate.padding, margin),
         };
-        if limit.is_postpaid_budget() && !limit.shadow {
+        if limit.is_postpaid_budget() && !limit.shadow && !(limit.per_user && request.terms.spares_users) {
             self.needed = Rule::countable(self.least.saturating_add(padding));
             self.margin = Rule::countable(margin);
         }

@@ -22,6 +22,7 @@ const CALL: Call = Call {
     used: USAGE,
     terms: Terms {
         basis: Basis::Likely,
+        spares_users: false,
         least_cost: 0,
         least_likely: 0,
         max_wait: seconds(15),

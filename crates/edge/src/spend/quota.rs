@@ -177,10 +177,20 @@ impl Quotas {
         let Some(earned) = demand.account.earned.as_ref().filter(|_| estimate.usage.padding > 0) else {
             return self.reserve_selected(demand, selected, estimate).await;
         };
-        match earned.on_estimate() {
-            Some(running) => Ok(self.reserve_selected(demand, selected, estimate).await?.earning(running, &estimate)),
-            None => Box::pin(self.take_turn(earned, demand, selected)).await,
-        }
+        let own = earned.on_estimate();
+        // An end user's request also needs a place among those of the API key.
+        let (earned, running, of_user) = match &demand.account.earned_by_key {
+            Some(of_key) => (of_key, of_key.on_estimate(), own),
+            None => (earned, own, None),
+        };
+        let held = match running {
+            Some(running) => self.reserve_selected(demand, selected, estimate.times(running.factor)).await?.earning(running, &estimate),
+            None => Box::pin(self.take_turn(earned, of_user.is_some(), demand, selected)).await?,
+        };
+        Ok(match of_user {
+            Some(running) => held.earning(running, &estimate),
+            None => held,
+        })
     }
 
     async fn reserve_selected(

@@ -52,7 +52,11 @@ impl Gate {
         }
         let Some(bucket) = &rejection.bucket else { return Next::Reject };
         // A limit that names a fallback wants the request served by that.
-        let max_wait = if bucket.limit.fallback.is_some() { request.terms.max_wait.min(BRIEF_WAIT) } else { request.terms.max_wait };
+        let max_wait = if bucket.limit.fallback.is_some() || self.ends_waits() {
+            request.terms.max_wait.min(BRIEF_WAIT)
+        } else {
+            request.terms.max_wait
+        };
         if rejection.is_queued {
             return Next::Wait(max_wait);
         }
@@ -65,7 +69,7 @@ impl Gate {
         let is_postpaid = bucket.limit.is_postpaid_budget();
         // Standing reservations may outlast any client.
         let soon = most.saturating_sub(rejection.standing);
-        if is_postpaid && request.terms.basis != Basis::Likely {
+        if takes_turns(bucket, request) {
             Next::Reject
         } else if is_postpaid && takes_rest(bucket, request) && (1..request.estimate.micro_dollars).contains(&soon) {
             Next::LowerLikely(soon)
@@ -182,7 +186,7 @@ impl Gate {
                 lacks_share(rejection);
             }
         }
-        if request.terms.basis != Basis::Likely && bucket.limit.is_postpaid_budget() {
+        if takes_turns(&bucket, request) {
             // Only a try on the likely cost can show that the budget is spent.
             rejection.kind = RejectionKind::Funds;
             rejection.too_big = false;
@@ -206,6 +210,12 @@ impl Gate {
             rejection.retry_after = Some(RUNNING_WAIT);
         }
     }
+}
+
+/// Whether the request needs more of this budget than its likely cost, so that its caller does the waiting.
+fn takes_turns(bucket: &Bucket, request: &ReserveRequest<'_>) -> bool {
+    let is_spared = bucket.limit.per_user && request.terms.spares_users;
+    request.terms.basis != Basis::Likely && bucket.limit.is_postpaid_budget() && !is_spared
 }
 
 /// Whether the request may reserve all that is left of a postpaid budget, if that is less than its estimate.

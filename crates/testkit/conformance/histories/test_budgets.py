@@ -7,7 +7,7 @@ import random
 import re
 import time
 from collections import Counter
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import closing, nullcontext
 
 import pytest
@@ -157,6 +157,51 @@ def test_a_budget_bounds_a_burst_and_the_rest_waits_until_it_is_spent(company, t
     print(f"{team}, {model}: {statuses}, {person.billed() / person.budget:.1%} spent")
     assert set(statuses) == {200, 402}
     assert 0.99 * person.budget <= person.billed() <= person.budget + 8 * each
+
+
+def burst(agents, outputs, edges=("eu-1",)):
+    """Long responses end only when nothing else can."""
+    regions = agents[0].person.regions
+    with ThreadPoolExecutor(len(agents)) as pool:
+        asked = list(zip(agents, outputs, itertools.cycle(edges), strict=False))
+        runs = [pool.submit(agent.ask, edge, output, "text" if output > 1_000 else None) for agent, output, edge in asked]
+        seen = None
+        while not all(run.done() for run in runs):
+            wait(runs, 1)
+            paused = [agent.turn for agent in agents if agent.turn and agent.turn.paused.is_set()]
+            now = (sum(run.done() for run in runs), len(paused), regions.metric(edges[0], "tidegate_edge_requests_active"))
+            for turn in paused if now == seen else ():
+                turn.released.set()
+            seen = now
+        return Counter(run.result() for run in runs)
+
+
+def test_short_responses_do_not_let_a_burst_of_long_ones_in(company):
+    person = company.person("regional-5")
+    statuses = burst([Agent(person, GPT, 100) for _ in range(250)], itertools.cycle([100, 100, 100, 100, 6_000]))
+    print(f"{statuses}, {person.billed() / person.budget:.1%} spent")
+    assert 0.99 * person.budget <= person.billed() <= person.budget + 8 * 0.19
+
+
+def test_budgets_per_user_leave_the_bound_of_their_key(company):
+    limits = [company.daily | {"spend_per_day": 1}, {"spend_per_week": 5}]
+    key = company.key({"limits": limits, "rules": {"trust_user": True}})
+    # Without a budget, an agent accepts any 402.
+    people = [company.customer(key, 0, fields={"user": f"user-{number}"}) for number in range(100)]
+    statuses = burst([Agent(person, GPT, 100) for person in people], itertools.repeat(6_000))
+    assert set(statuses) == {200, 402}
+    assert 0.99 * 5 <= sum(person.billed() for person in people) <= 5 + 8 * 0.19
+
+    key = company.key({"limits": [limits[0], {"spend_per_week": 1_000}], "rules": {"trust_user": True}})
+    assert at_once([Agent(company.customer(key, fields={"user": f"user-{number}"}), GPT, 100) for number in range(40)], ["eu-1"]) == {200: 40}
+
+
+@pytest.mark.parametrize(("budget", "output", "statuses"), [(30, 100, {200}), (5, 6_000, {200, 402, 429})])
+def test_the_budget_of_a_provider_bounds_a_burst_and_serves_small_requests(company, budget, output, statuses):
+    customer = company.customer(company.key({"limits": [{"spend_per_week": budget, "provider": "openai"}]}), 0)
+    got = burst([Agent(customer, GPT, 100) for _ in range(60)], itertools.repeat(output))
+    assert 200 in got and set(got) <= statuses
+    assert customer.billed() <= budget + 8 * 0.19
 
 
 @both_agents

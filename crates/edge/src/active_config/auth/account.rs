@@ -77,6 +77,8 @@ pub(crate) struct Account {
     pub(crate) limits: Option<Arc<LimitSet>>,
     /// `None` without a postpaid budget.
     pub(crate) earned: Option<Arc<Earned>>,
+    /// For an end user who shares a postpaid budget with others: that of their API key.
+    pub(crate) earned_by_key: Option<Arc<Earned>>,
     /// Credits that its organisation has purchased, micro-dollars; `None` when nothing is prepaid.
     pub(crate) credits: Option<u64>,
     /// The models and providers that it may use.
@@ -336,6 +338,7 @@ impl Account {
                 Some(&own.policy.own.rules),
             ])?,
             earned: limits.as_ref().is_some_and(|limits| limits.has_postpaid_budget()).then(Arc::default),
+            earned_by_key: None,
             limits,
             rejection: None,
             grant_ends,
@@ -367,6 +370,7 @@ impl Account {
             fee: Fee::default(),
             limits: None,
             earned: None,
+            earned_by_key: None,
             credits: None,
             restrictions: Arc::clone(&owners.restrictions),
             rules: None,

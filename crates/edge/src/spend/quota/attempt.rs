@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tidegate_quota::{ForModel, LimitSet, ReserveRequest, Selection};
+use tidegate_quota::{Basis, ForModel, LimitSet, ReserveRequest, Selection};
 use ulid::Ulid;
 
 use super::{Demand, Estimate, Quotas, RESERVATION_GRACE, Rejected, ReservationGuard, ServedBy};
@@ -24,9 +24,11 @@ pub(crate) struct ByAttempt {
 }
 
 impl ByAttempt {
-    pub(super) fn boxed(limits: &Arc<LimitSet>, asked: ForModel<'_>, estimate: Estimate, demand: &Demand<'_>) -> Box<Self> {
+    pub(super) fn boxed(limits: &Arc<LimitSet>, asked: ForModel<'_>, mut estimate: Estimate, demand: &Demand<'_>) -> Box<Self> {
         let lifetime = demand.timeout + RESERVATION_GRACE;
         let limits = Arc::clone(limits);
+        // The request has had its turn.
+        estimate.terms.basis = Basis::Likely;
         Box::new(Self { limits, asked: asked.slug.into(), is_free: asked.is_free, estimate, id: demand.id, lifetime })
     }
 

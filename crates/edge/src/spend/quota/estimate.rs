@@ -71,6 +71,15 @@ impl Estimate {
         Self { usage, terms }
     }
 
+    /// The same, with postpaid budgets reserving `factor` times the likely cost, or the worst case if that is less.
+    #[inline]
+    pub(super) fn times(mut self, factor: f32) -> Self {
+        let more = ((self.usage.micro_dollars as f32 * (factor - 1.0)) as u64).min(self.usage.padding);
+        self.usage.micro_dollars += more;
+        self.usage.padding -= more;
+        self
+    }
+
     /// The most that a request can cost, in micro-dollars.
     pub(super) fn highest_cost(demand: &Demand<'_>) -> u64 {
         let bound = UpperBound::of(demand, true, demand.forecast.most_tokens(demand.prompt_tokens));

@@ -15,18 +15,18 @@ pub(crate) struct ReservationGuard {
     /// What its attempts need for reservations of their own.
     by_attempt: Option<Box<ByAttempt>>,
     paid_output: Option<u32>,
-    /// Its place among the requests that its client may run.
-    running: Option<Running>,
+    /// Its places among the requests that may run: of its client, and of an end user's API key.
+    running: [Option<Running>; 2],
 }
 
 impl ReservationGuard {
     /// For a request that reserves nothing.
     pub(crate) fn nothing(quotas: &Arc<Quotas>) -> Self {
-        Self { quotas: Arc::clone(quotas), reservation: None, by_attempt: None, paid_output: None, running: None }
+        Self { quotas: Arc::clone(quotas), reservation: None, by_attempt: None, paid_output: None, running: [None, None] }
     }
 
     pub(super) fn of(quotas: &Arc<Quotas>, reservation: Reservation) -> Self {
-        Self { quotas: Arc::clone(quotas), reservation: Some(reservation), by_attempt: None, paid_output: None, running: None }
+        Self { quotas: Arc::clone(quotas), reservation: Some(reservation), by_attempt: None, paid_output: None, running: [None, None] }
     }
 
     pub(super) fn with(mut self, by_attempt: Option<Box<ByAttempt>>) -> Self {
@@ -36,7 +36,8 @@ impl ReservationGuard {
 
     pub(super) fn earning(mut self, mut running: Running, estimate: &Estimate) -> Self {
         running.reserved(estimate.usage.micro_dollars);
-        self.running = Some(running);
+        self.running.swap(0, 1);
+        self.running[0] = Some(running);
         self
     }
 
@@ -95,7 +96,7 @@ impl ReservationGuard {
     /// Settles the reservation with what was `used`. Limits of other models than the one that `served` do not count it; `None` where only the
     /// model asked for can have served. Returns the pending settlement if it must wait for the record to be written.
     pub(crate) fn settle(&mut self, used: Usage, served: Option<&str>) -> Option<PendingSettlement> {
-        if let Some(running) = self.running.take() {
+        for running in self.running.iter_mut().filter_map(Option::take) {
             running.end(&used);
         }
         let mut reservation = self.reservation.take()?;
