@@ -172,6 +172,10 @@ impl Edge {
             let cut = self.workers.open();
             wait_until(LAST_ERRORS, || self.workers.open() == 0).await;
             wait_until(LAST_REPORT, || !self.shared.health.quality.owes_report()).await;
+            let shares_alone = !self.shared.config.quota.is_shared() && self.shared.state.load().owners.shares().leader().is_sharing();
+            if shares_alone && self.shared.link.shares.is_linked() {
+                self.shared.link.shares.leave().await;
+            }
             self.stop.request();
             let threads = self.threads;
             let shared = Arc::clone(&self.shared);

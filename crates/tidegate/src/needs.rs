@@ -142,8 +142,7 @@ const STORED_APART: &str =
     "a stored response can be continued only on the edge that stored it; give all of them the same `storage.redis` and `storage.secret`";
 const CACHED_APART: &str =
     "each has its own response cache, so fewer requests hit; give all of them the same `storage.redis` and `storage.secret`";
-const COUNTED_APART: &str =
-    "each allows the full amount of every limit, budget and balance that regions do not share; give all of them the same `quota.redis`";
+const COUNTED_APART: &str = "each allows the full amount of every limit that is not global; give all of them the same `quota.redis`";
 const NO_CONTENT: &str = "`store_content` has no effect; set `ledger.content` in the file of every edge";
 
 #[cfg(test)]

@@ -44,13 +44,14 @@ pub(crate) async fn run(shared: Arc<Shared>, shares: Arc<Shares>, stopped: Shutd
         let is_shared = shares.leader().is_sharing();
         let pools = pools.due(&shared.state.load());
         let due = reporter.reports(&**shared.spend.quotas.gate()).await;
-        if due.is_empty() && pools.is_empty() && (!is_shared || sent.is_some_and(|sent| monotonic() < sent + HEARTBEAT)) {
+        let is_leaving = shared.link.shares.is_leaving();
+        if due.is_empty() && pools.is_empty() && !is_leaving && (!is_shared || sent.is_some_and(|sent| monotonic() < sent + HEARTBEAT)) {
             continue;
         }
         let reports = due.iter().map(|(name, report)| ShareReport::of(name, report)).collect();
         sent = Some(monotonic());
         let totals_after = is_shared.then(|| shares.leader().totals_cursor());
-        shared.link.shares.send(ShareReports { shared_store: remote, reports, pools, totals_after, ..ShareReports::default() });
+        shared.link.shares.send(ShareReports { shared_store: remote, reports, pools, totals_after, is_leaving, ..ShareReports::default() });
     }
 }
 

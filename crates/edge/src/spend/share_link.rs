@@ -1,6 +1,7 @@
 //! Carries the messages about shared limits to the control link and back.
 
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use tidegate_proto::v1::{Assign, ShareReports};
@@ -16,6 +17,7 @@ pub(crate) struct ShareLink {
     incoming: Mutex<Vec<Assign>>,
     /// The control node takes reports.
     linked: AtomicBool,
+    leaving: AtomicBool,
 }
 
 impl ShareLink {
@@ -56,11 +58,25 @@ impl ShareLink {
         std::mem::take(&mut self.incoming.lock())
     }
 
+    /// Reports once more, and then tells the leader that this edge's parts are free.
+    pub(crate) async fn leave(&self) {
+        tokio::time::sleep(LAST_REPORTS).await;
+        self.leaving.store(true, Ordering::Relaxed);
+        tokio::time::sleep(LAST_MESSAGE).await;
+    }
+
+    pub(crate) fn is_leaving(&self) -> bool {
+        self.leaving.load(Ordering::Relaxed)
+    }
+
     /// Whether a control node takes reports.
     pub(crate) fn is_linked(&self) -> bool {
         self.linked.load(Ordering::Relaxed)
     }
 }
 
+/// A budget is reported every second, and a message goes out every 250 ms.
+const LAST_REPORTS: Duration = Duration::from_millis(1_300);
+const LAST_MESSAGE: Duration = Duration::from_millis(600);
 /// Most responses that are kept until they are read; each is for a message of the last seconds.
 const MAX_RESPONSES: usize = 64;

@@ -1669,6 +1669,9 @@ pub struct ShareReports {
     /// Asks for the totals of budgets that have changed since this position.
     #[prost(uint64, optional, tag = "7")]
     pub totals_after: ::core::option::Option<u64>,
+    /// The edge stops, and has no requests any more.
+    #[prost(bool, tag = "8")]
+    pub is_leaving: bool,
 }
 /// What is asked of a capacity pool at one edge. Rates are shares of the vendor's limit.
 #[derive(Clone, PartialEq, ::prost::Message)]

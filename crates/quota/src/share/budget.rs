@@ -46,6 +46,20 @@ pub struct BudgetTerms {
     pub regions: Arc<[Arc<str>]>,
     /// The regions that an operator has declared gone. They hold only what they have spent.
     pub removed: Arc<[Arc<str>]>,
+    /// Of the edges that count by themselves: those that have said that they stop, and those that are there. Both are sorted.
+    pub left: Arc<[Arc<str>]>,
+    /// See [`BudgetTerms::left`].
+    pub present: Arc<[Arc<str>]>,
+    /// The regions from which an edge that is not `present` would have been heard.
+    pub reached: Arc<[Arc<str>]>,
+}
+
+impl BudgetTerms {
+    /// Whether this is the cell of an edge that has stopped or is lost.
+    fn is_gone(&self, cell: &Arc<str>) -> bool {
+        let is_absent = || self.reached.iter().any(|region| **region == *region_of(cell)) && self.present.binary_search(cell).is_err();
+        !is_region(cell) && (self.left.binary_search(cell).is_ok() || is_absent())
+    }
 }
 
 /// A part that is to be agreed on.
@@ -93,7 +107,13 @@ impl BudgetAllocator {
     pub fn set_terms(&mut self, terms: BudgetTerms) {
         for (name, cell) in &mut self.cells {
             cell.is_standing = false;
-            cell.is_removed = terms.removed.iter().any(|removed| **removed == *region_of(name));
+            let is_gone = terms.is_gone(name);
+            cell.is_removed = is_gone || terms.removed.iter().any(|removed| **removed == *region_of(name));
+            if is_gone {
+                // What its last requests have cost reaches the ledger. So has all that an earlier leader knew of credits.
+                let is_in_ledger = terms.division == Division::Standing && !cell.has_reported;
+                cell.spend = CellSpend { counted: if is_in_ledger { 0 } else { cell.spend.settled() }, running: 0 };
+            }
         }
         for region in terms.regions.iter().filter(|_| terms.division == Division::Standing) {
             self.cells.entry(Arc::clone(region)).or_default().is_standing = true;
@@ -140,9 +160,7 @@ impl BudgetAllocator {
         if self.terms.division == Division::Optimistic {
             self.count_gone(member.cell, report.spent_elsewhere, newly_explained);
         }
-        if !is_region(member.cell) {
-            self.apply_ledger();
-        }
+        self.apply_ledger();
         self.divide(now);
         self.response(member.cell, report.id, now)
     }

@@ -477,3 +477,25 @@ fn what_a_regions_redis_has_taken_over_from_its_other_edges_counts_once() {
         assert_eq!(report("ap", 0, None).spent_elsewhere, expected, "{cell}, {elsewhere}");
     }
 }
+
+#[test]
+fn an_edge_that_has_left_or_is_absent_from_a_reached_region_returns_its_part_of_credits() {
+    let names = |names: &[&str]| names.iter().map(|name| Arc::from(*name)).collect();
+    let cases: [(&[&str], &[&str], &[&str], bool); 4] =
+        [(&["eu/old"], &[], &[], true), (&[], &[], &["eu"], true), (&[], &["eu/old"], &["eu"], false), (&[], &[], &["us"], false)];
+    for (left, present, reached, is_returned) in cases {
+        let terms = BudgetTerms {
+            amount: 100,
+            division: Division::Standing,
+            left: names(left),
+            present: names(present),
+            reached: names(reached),
+            ..BudgetTerms::default()
+        };
+        let mut allocator = BudgetAllocator::new(terms, [("eu/old".into(), 100)], vec![("eu".into(), 7)], 0);
+        let new: Arc<str> = "us/new".into();
+        let assign = allocator.report(&Member { cell: &new, edge: &new }, &ShareReport { demand: 1, ..ShareReport::default() }, 0);
+        assert_eq!(assign.spent_elsewhere, if is_returned { 7 } else { 100 }, "{left:?} {present:?} {reached:?}");
+        assert_eq!(allocator.pending(false).contains(&GrantRow { cell: "eu/old".into(), total: 0 }), is_returned);
+    }
+}

@@ -123,7 +123,7 @@ impl ShareTable {
             }
         }
         if reports.totals_after.is_some() {
-            self.cells.hear(&who.cell, &who.region, now);
+            self.cells.hear(&who.cell, &who.region, reports.is_leaving, now);
         }
         let configured = self.configured(state, Kind::Defaults, "mesh").unwrap_or_default();
         let terms = self.cells.terms(state, &configured.regions, now);

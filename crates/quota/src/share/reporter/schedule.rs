@@ -50,7 +50,8 @@ impl Schedule {
     }
 
     pub(super) fn is_in_use(&self, now: Micros) -> bool {
-        self.share.was_asked() || self.asked.is_some_and(|at| now < at + IDLE)
+        let has_no_part = self.period.is_some() && self.stored.part.total == 0 && self.stored.spend.running == 0;
+        self.share.was_asked() || self.asked.is_some_and(|at| now < at + if has_no_part { IDLE_WITHOUT_PART } else { IDLE })
     }
 
     pub(super) fn rests(&self, now: Micros) -> bool {
@@ -141,3 +142,5 @@ const BUDGET_EVERY: Micros = 1_000_000;
 const URGENT_EVERY: Micros = 200_000;
 /// A limit that no request has asked for during this time is not in use.
 const IDLE: Micros = 60_000_000;
+/// The same for a budget that has nothing to return. Each person has one, and each report is a call to the store.
+const IDLE_WITHOUT_PART: Micros = 3_000_000;
