@@ -27,6 +27,7 @@ pub struct Beginning<'a> {
     pub http_referer: &'a str,
     pub api: &'a str,
     pub tags: &'a str,
+    pub end_user_budgets: &'a [BudgetMark],
 }
 
 /// A generation that has ended, as chunks that lie elsewhere.
@@ -103,7 +104,17 @@ pub fn begun(beginning: &Beginning<'_>, out: &mut Vec<u8>) {
         text(out, 11, beginning.http_referer);
         text(out, 12, beginning.api);
         text(out, 13, beginning.tags);
+        marks(out, 14, beginning.end_user_budgets);
     });
+}
+
+fn marks(out: &mut Vec<u8>, field: u8, marks: &[BudgetMark]) {
+    for mark in marks {
+        message::<1>(out, field, |out| {
+            text(out, 1, &mark.name);
+            number(out, 2, mark.day.into());
+        });
+    }
 }
 
 /// Appends the bytes of a `JournalEntry` that says that a generation has ended.
@@ -170,12 +181,7 @@ pub fn ended(record: &Record<'_>, reservation: &[u8], attempt_reservation: &[u8]
         if let Some(remarks) = record.remarks {
             remarks_of(out, remarks);
         }
-        for mark in record.end_user_budgets {
-            message::<1>(out, 51, |out| {
-                text(out, 1, &mark.name);
-                number(out, 2, mark.day.into());
-            });
-        }
+        marks(out, 51, record.end_user_budgets);
     });
 }
 

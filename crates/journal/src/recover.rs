@@ -187,7 +187,7 @@ pub fn record_of(begun: &Begun, delivered: Option<&Delivered>) -> Generation {
         tags: begun.tags.clone(),
         recovered: true,
         attempts: Vec::new(),
-        end_user_budgets: Vec::new(),
+        end_user_budgets: begun.end_user_budgets.iter().map(Into::into).collect(),
     }
 }
 

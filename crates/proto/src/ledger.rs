@@ -38,6 +38,18 @@ pub enum RecordError {
 const PICO: i128 = SMALL_PICO as i128;
 const SMALL_PICO: i64 = 1_000_000_000_000;
 
+impl From<&tidegate_ledger::BudgetMark> for v1::BudgetMark {
+    fn from(mark: &tidegate_ledger::BudgetMark) -> Self {
+        Self { name: mark.name.to_string(), day: mark.day }
+    }
+}
+
+impl From<&v1::BudgetMark> for tidegate_ledger::BudgetMark {
+    fn from(mark: &v1::BudgetMark) -> Self {
+        Self { name: mark.name.as_str().into(), day: mark.day }
+    }
+}
+
 impl From<Money> for v1::Amount {
     fn from(amount: Money) -> Self {
         if let Ok(small) = i64::try_from(amount.picodollars()) {
@@ -187,11 +199,7 @@ impl From<&Generation> for v1::GenerationRecord {
             attempt_reservation: Default::default(),
             api: record.api.to_string(),
             tags: record.tags.clone(),
-            end_user_budgets: record
-                .end_user_budgets
-                .iter()
-                .map(|mark| v1::BudgetMark { name: mark.name.to_string(), day: mark.day })
-                .collect(),
+            end_user_budgets: record.end_user_budgets.iter().map(Into::into).collect(),
             client_address: match record.client_address {
                 Some(IpAddr::V4(address)) => address.octets().to_vec().into(),
                 Some(IpAddr::V6(address)) => address.octets().to_vec().into(),
@@ -257,11 +265,7 @@ impl TryFrom<v1::GenerationRecord> for Generation {
             user_agent: record.user_agent,
             client_address: address_of(&record.client_address),
             external_user: record.external_user,
-            end_user_budgets: record
-                .end_user_budgets
-                .into_iter()
-                .map(|mark| tidegate_ledger::BudgetMark { name: mark.name.into(), day: mark.day })
-                .collect(),
+            end_user_budgets: record.end_user_budgets.iter().map(Into::into).collect(),
             preset_id: shared(record.preset_id),
             key: record.key.into(),
             organisation: shared(record.organisation),

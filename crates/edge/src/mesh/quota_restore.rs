@@ -26,9 +26,9 @@ use crate::spend::quota::{Bound, Budgets, Fallback, MeshRegion, Restored, Spent,
 pub(crate) async fn keep_restored(shared: Arc<Shared>, stopped: Shutdown) {
     let mut rounds = Rounds::new(!matches!(shared.config.quota.store, StoreConfig::Memory));
     let mut counters = Counters { shut_until: Some(Instant::now() + TOTALS_AWAITED), ..Counters::default() };
-    let mut all_at = Instant::now();
+    let mut all_due = Instant::now() + if shared.config.control.is_some() { LOST_EDGE_CHARGED_WITHIN } else { EVERY };
     loop {
-        let due = rounds.due().unwrap_or(all_at + EVERY);
+        let due = rounds.due().unwrap_or(all_due);
         // Dropping the losing branches is safe: a notice that nobody waited for is kept.
         tokio::select! {
             biased;
@@ -43,12 +43,11 @@ pub(crate) async fn keep_restored(shared: Arc<Shared>, stopped: Shutdown) {
                 let follows_a_loss = rounds.follows_a_loss(Instant::now());
                 if follows_a_loss {
                     counters.forget();
-                    all_at = Instant::now();
                 }
                 counters.tell(&shared, follows_a_loss, Bound::Upper).await;
-                if all_at.elapsed() >= EVERY {
+                if Instant::now() >= all_due {
                     counters.forget();
-                    all_at = Instant::now();
+                    all_due = Instant::now() + EVERY;
                     counters.tell(&shared, false, Bound::Lower).await;
                 }
                 rounds.done(follows_a_loss, Instant::now());
@@ -257,6 +256,8 @@ fn spent_at<'a>(shared: &'a Shared, state: &'a RoutingState, bound: Bound) -> Sp
     Spent { own, region: shared.spend.totals.region(), retention, state, probing: None, users: Vec::new(), bound }
 }
 
+/// A new edge may replace a lost one, whose open requests the leader charges after a minute.
+const LOST_EDGE_CHARGED_WITHIN: Duration = Duration::from_secs(80);
 /// A little less than postpaid requests wait, so that they get at least this edge's own totals.
 const TOTALS_AWAITED: Duration = Duration::from_millis(3_900);
 /// While requests wait for them.

@@ -119,7 +119,8 @@ impl Generation {
     ) -> Box<Self> {
         let context = Arc::new(context);
         let reservation = admission.held.to_remember().map(Box::new);
-        let opening = Opening { context: Arc::clone(&context), prompt_tokens: admission.prompt_tokens, reservation };
+        let end_user_budgets = admission.held.end_user_budgets(&worker.shared.spend.ledger, None, context.arrived.created_ms).into();
+        let opening = Opening { context: Arc::clone(&context), prompt_tokens: admission.prompt_tokens, reservation, end_user_budgets };
         let ticket = worker.shared.spend.ledger.begin(opening);
         Box::new(Self {
             worker,

@@ -65,6 +65,7 @@ pub(crate) struct Opening {
     pub(crate) prompt_tokens: u32,
     /// The reservation that the next start has to settle after a crash. Boxed: most requests have none.
     pub(crate) reservation: Option<Box<Reservation>>,
+    pub(crate) end_user_budgets: Box<[tidegate_ledger::BudgetMark]>,
 }
 
 /// How an edge that follows a control plane reports its usage.

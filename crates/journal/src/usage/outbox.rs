@@ -87,7 +87,14 @@ impl Outbox {
         // Starting over at the journal's beginning would count its records twice.
         let newest = entries.last().ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "the usage outbox has no readable entry"))?;
         let JournalPosition { segment, offset } = newest.position.unwrap_or_default();
-        let outbox = Self { journal: journal.to_owned(), number: newest.number, position: Position { segment, offset }, file: None };
+        let mut outbox = Self { journal: journal.to_owned(), number: newest.number, position: Position { segment, offset }, file: None };
+        if let Some(last) = files(&folder)?.pop() {
+            // Frees what an earlier process has reserved.
+            let file = File::options().write(true).open(path(&folder, last))?;
+            file.set_len(file.metadata()?.len())?;
+        }
+        // The first entry tries again.
+        let _ = outbox.begin_file();
         entries.retain(|entry| entry.number > acknowledged);
         Ok((outbox, entries))
     }
@@ -98,14 +105,14 @@ impl Outbox {
         sync_journal(&self.journal, position)?;
         let folder = self.journal.join(FOLDER);
         let number = self.number + 1;
-        let open = match self.file.take().filter(|open| open.length < FILE_BYTES && open.since.elapsed() < FILE_AGE) {
-            Some(open) => self.file.insert(open),
-            None => {
-                let file = File::create(path(&folder, number))?;
-                File::open(&folder)?.sync_all()?;
-                self.file.insert(OpenFile { file, length: 0, since: Instant::now() })
+        if self.file.as_ref().is_none_or(|open| open.length >= FILE_BYTES || open.since.elapsed() >= FILE_AGE) {
+            // On a full disk, the room that the last file has reserved is all there is.
+            let is_full = tidegate_durable::free_bytes(&folder).is_ok_and(|free| free < 2 * RESERVE);
+            if self.file.is_none() || !is_full {
+                self.begin_file()?;
             }
-        };
+        }
+        let Some(open) = &mut self.file else { return Err(io::ErrorKind::NotFound.into()) };
         let mut bytes = Vec::new();
         frame::append(&mut bytes, &entry(number, position, batches.to_vec()));
         if let Err(error) = open.file.write_all_at(&bytes, open.length).and_then(|()| open.file.sync_data()) {
@@ -117,6 +124,19 @@ impl Outbox {
         self.number = number;
         self.position = position;
         Ok(number)
+    }
+
+    /// Begins the file of the next entry, with room for when something else fills the disk.
+    fn begin_file(&mut self) -> io::Result<()> {
+        let folder = self.journal.join(FOLDER);
+        let file = File::create(path(&folder, self.number + 1))?;
+        File::open(&folder)?.sync_all()?;
+        if let Some(last) = &self.file {
+            let _ = last.file.set_len(last.length);
+        }
+        let _ = tidegate_durable::allocate(&file, RESERVE.min(tidegate_durable::free_bytes(&folder)? / 4));
+        self.file = Some(OpenFile { file, length: 0, since: Instant::now() });
+        Ok(())
     }
 
     /// Removes acknowledged files that are old or beyond the size limit. The newest entry always stays. Ages count less by
@@ -181,6 +201,8 @@ fn read(folder: &Path, first: u64) -> io::Result<Vec<UsageOutboxEntry>> {
 const FOLDER: &str = "usage";
 const ACKNOWLEDGED: &str = "acknowledged";
 const FILE_BYTES: u64 = 4 << 20;
+/// A whole file, and more than the batches of the requests that the journal's reserve takes.
+const RESERVE: u64 = 2 * FILE_BYTES;
 const FILE_AGE: Duration = Duration::from_secs(3_600);
 /// Two nightly backups.
 const KEPT_FOR: Duration = Duration::from_secs(2 * 86_400);

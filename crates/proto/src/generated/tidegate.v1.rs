@@ -2693,7 +2693,7 @@ pub mod journal_entry {
     }
 }
 /// A request reserved something and is about to be sent to a provider.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Begun {
     #[prost(string, tag = "1")]
     pub id: ::prost::alloc::string::String,
@@ -2725,6 +2725,8 @@ pub struct Begun {
     pub api: ::prost::alloc::string::String,
     #[prost(string, tag = "13")]
     pub tags: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "14")]
+    pub end_user_budgets: ::prost::alloc::vec::Vec<BudgetMark>,
 }
 /// An attempt of an open request reserved something of limits that apply to it alone: of its provider, or of its model.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -112,7 +112,9 @@ def test_budgets_and_totals_have_the_invoice_after_a_random_day_of_faults(compan
         ballast = regions.folder / edge / "ballast"
         with suppress(OSError):
             ballast.write_bytes(bytes(128 << 20))
-        work()
+        for _ in range(5):
+            work()
+            await_totals()
         ballast.unlink()
 
     def wipe_redis(edge):

@@ -8,7 +8,6 @@ use tidegate_admin::read::FailureCause;
 use tidegate_journal::entry::Record;
 use tidegate_ledger::BudgetMark;
 use tidegate_ledger::{Ending, Usage};
-use tidegate_quota::Window;
 use tidegate_routing::{AttemptEnd, EndpointId, EndpointIndex, StateReason, Timestamp};
 use tidegate_wire::{Facts, FinishReason};
 
@@ -22,6 +21,7 @@ use crate::records::finished::{AttemptNote, End, Finished, serving_attempt};
 use crate::shared::Failed;
 use crate::spend::bill::{Bill, Delivered};
 use crate::spend::ledger::{PendingSettlement, micro_dollars};
+use crate::spend::quota::ReservationGuard;
 
 /// The arguments of [`Generation::record`].
 pub(super) struct Unrecorded {
@@ -187,19 +187,10 @@ impl Generation {
     /// The budgets of an end user that count this request. The totals have no other way to restore them.
     fn end_user_budgets(&self) -> Vec<BudgetMark> {
         let of_attempt = self.current.as_ref().and_then(|current| current.held.as_deref()).or(self.held_by_last.as_deref());
-        let mut marks = Vec::new();
-        for reservation in [Some(&self.admission.held), of_attempt].into_iter().filter_map(|held| held?.reservation()) {
-            for entry in reservation.entries.iter().filter(|entry| entry.bucket.is_of_end_user()) {
-                let served = serving_attempt(&self.attempts).map(|note| &self.context.state.target(note.plan.endpoint).model);
-                if let Some(period) = entry.period
-                    && served.is_none_or(|model| entry.bucket.limit.counts_model(model))
-                    && let Some(name) = self.worker.shared.spend.ledger.totals().budget_name(&entry.bucket.key)
-                {
-                    let at_ms = if period.window == Window::Total { self.context.arrived.created_ms } else { period.start / 1_000 };
-                    marks.push(BudgetMark { name, day: tidegate_ledger::Period::day_of(at_ms).number() });
-                }
-            }
-        }
+        let served = serving_attempt(&self.attempts).map(|note| &*self.context.state.target(note.plan.endpoint).model);
+        let of = |held: &ReservationGuard| held.end_user_budgets(&self.worker.shared.spend.ledger, served, self.context.arrived.created_ms);
+        let mut marks = of(&self.admission.held);
+        marks.extend(of_attempt.into_iter().flat_map(of));
         marks
     }
 

@@ -471,6 +471,7 @@ fn beginning<T>(opening: &Opening, tell: impl FnOnce(&Beginning<'_>) -> T) -> T 
         http_referer: context.hints.referer.as_deref().unwrap_or_default(),
         api: context.arrived.api.as_str(),
         tags: context.hints.tags.as_deref().unwrap_or_default(),
+        end_user_budgets: &opening.end_user_budgets,
     })
 }
 
@@ -490,6 +491,7 @@ fn begun(opening: &Opening) -> BegunEntry {
         http_referer: beginning.http_referer.to_owned(),
         api: beginning.api.to_owned(),
         tags: beginning.tags.to_owned(),
+        end_user_budgets: beginning.end_user_budgets.iter().map(Into::into).collect(),
     })
 }
 

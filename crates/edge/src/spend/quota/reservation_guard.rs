@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
-use tidegate_quota::{Reservation, Usage};
+use tidegate_ledger::{BudgetMark, Period};
+use tidegate_quota::{Reservation, Usage, Window};
 
 use super::{ByAttempt, Demand, Estimate, ONE_REQUEST, Quotas};
 use crate::earned::Running;
-use crate::spend::ledger::PendingSettlement;
+use crate::spend::ledger::{Ledger, PendingSettlement};
 
 /// The guard. Dropping it releases everything, also the count of the request itself, because nothing was sent.
 pub(crate) struct ReservationGuard {
@@ -65,6 +66,22 @@ impl ReservationGuard {
     /// The reservation, if there is one.
     pub(crate) fn reservation(&self) -> Option<&Reservation> {
         self.reservation.as_ref()
+    }
+
+    /// The budgets of an end user that count a request of `created_ms`, if this model has `served` it.
+    pub(crate) fn end_user_budgets(&self, ledger: &Ledger, served: Option<&str>, created_ms: u64) -> Vec<BudgetMark> {
+        let mut marks = Vec::new();
+        for entry in self.reservation.iter().flat_map(|reservation| &reservation.entries) {
+            if let Some(period) = entry.period
+                && entry.bucket.is_of_end_user()
+                && served.is_none_or(|model| entry.bucket.limit.counts_model(model))
+                && let Some(name) = ledger.totals().budget_name(&entry.bucket.key)
+            {
+                let at_ms = if period.window == Window::Total { created_ms } else { period.start / 1_000 };
+                marks.push(BudgetMark { name, day: Period::day_of(at_ms).number() });
+            }
+        }
+        marks
     }
 
     /// Keeps the reservation of a request that still runs.
