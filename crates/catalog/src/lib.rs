@@ -15,6 +15,6 @@ mod traits;
 pub mod update;
 
 pub use account::{Account, Deployment};
-pub use listing::{Header, Listing, Listings};
+pub use listing::{Header, Listing, Listings, undated};
 pub use rules::{author_of, country_of, is_repriced, may_train, moving_name, openrouter_slug, redirected, reviewed};
 pub use traits::patch;

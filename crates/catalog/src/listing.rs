@@ -177,6 +177,16 @@ impl Listing {
     }
 }
 
+/// A model's name without the date of its snapshot, or `-latest`.
+pub fn undated(name: &str) -> &str {
+    let without = |shape: &str| {
+        let (start, end) = name.split_at_checked(name.len().checked_sub(shape.len())?)?;
+        let fits = |(byte, wanted): (u8, u8)| if wanted == b'0' { byte.is_ascii_digit() } else { byte == wanted };
+        end.bytes().zip(shape.bytes()).all(fits).then_some(start)
+    };
+    ["-00000000", "@00000000", "-0000-00-00", "-latest"].into_iter().find_map(without).unwrap_or(name)
+}
+
 /// Abbreviations and sizes such as `70b` are in capitals.
 fn capitalized(word: &str) -> String {
     let is_size = word.ends_with('b') && word.contains(|letter: char| letter.is_ascii_digit());

@@ -165,6 +165,8 @@ pub struct LikelyPrices {
     pub tier_percent: BTreeMap<String, u32>,
     /// The same for `speed`.
     pub speed_percent: BTreeMap<String, u32>,
+    /// By unit, US dollars for each use.
+    pub per_use: BTreeMap<String, String>,
     /// By the unit that a response reports, US dollars for one response that uses it.
     pub per_response: BTreeMap<String, String>,
     /// US dollars for each gigabyte of a container's memory, for its session.

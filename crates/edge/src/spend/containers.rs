@@ -10,8 +10,10 @@ pub(crate) fn paid_options(call: &Call) -> Option<Box<PaidOptions>> {
     let mut paid = Box::new(call.paid_options()?.clone());
     if paid.tools.iter().any(|tool| tool.container_gigabytes > 0) {
         let body = &call.as_sent()[..];
-        let id_at = |at: usize| body[at + 1..].iter().take(LONGEST_ID).take_while(|byte| **byte != b'"').copied().map(char::from).collect();
-        paid.containers = memmem::rfind_iter(body, br#""cntr_"#).take(MOST_NAMED).map(id_at).collect();
+        // Only the items of earlier turns have this field.
+        let value_at = |at: usize| body[at..].splitn(5, |byte| *byte == b'"').nth(3).filter(|id| id.len() <= LONGEST_ID);
+        let ids = memmem::rfind_iter(body, br#""container_id""#).take(MOST_NAMED).filter_map(value_at);
+        paid.containers = ids.map(|id| String::from_utf8_lossy(id).into_owned()).collect();
     }
     Some(paid)
 }

@@ -1,19 +1,20 @@
 //! The cache prices that an endpoint inherits from the catalog's entry for its `upstream_model`.
 
 use serde_json::Value;
-use tidegate_catalog::Listings;
+use tidegate_catalog::{Listings, undated};
 use tidegate_ledger::{PriceTable, Rate};
 
 use super::endpoint::EndpointConfig;
 
 /// Fills in the cache prices that `endpoint` lacks, in proportion to its own price of the prompt.
 pub(super) fn inherit_cache_prices(endpoint: &mut EndpointConfig, vendor: &str) {
-    // Only then is the catalog loaded.
-    if endpoint.prices.prompt == Rate::ZERO || endpoint.prices.cache_read.is_some() {
+    // Only then is the catalog loaded. Its own entries have all that it lists.
+    if endpoint.prices.prompt == Rate::ZERO || endpoint.prices.cache_read.is_some() || endpoint.prices.is_list_price {
         return;
     }
-    let mut listings = Listings::shipped().lines.iter();
-    let Some(listing) = listings.find(|line| line.provider == vendor && line.upstream_model == endpoint.upstream_model) else { return };
+    let listings = || Listings::shipped().lines.iter().filter(|line| line.provider == vendor);
+    let named = |spell: fn(&str) -> &str| listings().find(|line| spell(&line.upstream_model) == spell(&endpoint.upstream_model));
+    let Some(listing) = named(|name| name).or_else(|| named(undated)) else { return };
     if !listing.has_price("cache_read") {
         return;
     }

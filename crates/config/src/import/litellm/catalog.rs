@@ -4,6 +4,7 @@ use std::collections::HashMap;
 
 use serde_json::Value;
 use tidegate_catalog::import::litellm::shipped_model;
+use tidegate_catalog::undated;
 use tidegate_catalog::{Listing, Listings};
 
 use super::providers::Account;
@@ -107,14 +108,4 @@ fn load(vendor: &str, region: Option<&str>) -> Vec<Offer> {
         Offer { endpoint, output_modalities, zone: String::new() }
     });
     offers.collect()
-}
-
-/// Without a final `-20250929`, `@20250929`, `-2024-08-06` or `-latest`.
-fn undated(name: &str) -> &str {
-    let without = |shape: &str| {
-        let (start, end) = name.split_at_checked(name.len().checked_sub(shape.len())?)?;
-        let fits = |(byte, wanted): (u8, u8)| if wanted == b'0' { byte.is_ascii_digit() } else { byte == wanted };
-        end.bytes().zip(shape.bytes()).all(fits).then_some(start)
-    };
-    ["-00000000", "@00000000", "-0000-00-00", "-latest"].into_iter().find_map(without).unwrap_or(name)
 }

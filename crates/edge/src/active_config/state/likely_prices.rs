@@ -37,9 +37,11 @@ fn add_vendors(prices: &mut PriceTable, target: &Target) {
         }
     }
     let per_unit = |usd: &str| Rate::per_unit_usd(usd).unwrap_or_default();
-    for (unit, usd) in &likely.per_response {
-        if !prices.has_unit(unit) {
-            add_unit(prices, &format!("{unit}{}", Metered::FLAT), per_unit(usd));
+    for (units, suffix) in [(&likely.per_use, ""), (&likely.per_response, Metered::FLAT)] {
+        for (unit, usd) in units {
+            if prices.highest_unit_rate(unit, &Default::default()).is_none() {
+                add_unit(prices, &format!("{unit}{suffix}"), per_unit(usd));
+            }
         }
     }
     if let Some(usd) = &likely.container_gigabyte

@@ -208,7 +208,7 @@ POLICIES = {
     "prepaid": (
         {"key": {"organisation": "acme"}, "organisations": {"acme": {"credits": 100}}},
         [
-            (MESSAGES, "house/copy", {"tools": [SEARCH]}, 400),
+            (MESSAGES, OPUS, FUTURE, 400),
             (MESSAGES, OPUS, {"tools": [EXECUTION]}, 200),
             (MESSAGES, OPUS, {"tools": [SEARCH]}, 200),
             (CHAT, ASTRA, {"service_tier": "scale"}, 200),
@@ -283,6 +283,7 @@ def test_a_container_is_charged_once_for_its_session(gateway):
     of_another_edge = [user("Hi"), ran_in("cntr_c"), user("More")]
     assert extra({"tools": [interpreter()], "input": of_another_edge}, ran_in("cntr_c")) == (0, False)
     assert extra({"tools": [interpreter()], "input": of_another_edge}, ran_in("cntr_d")) == (0.03, True)
+    assert extra({"tools": [{"type": "code_interpreter", "container": "cntr_f"}]}, ran_in("cntr_f")) == (0.03, True)
     shell = {"type": "shell_call", "id": "s", "call_id": "c", "environment": {"type": "container_reference", "container_id": "cntr_e"}}
     assert extra({"tools": [{"type": "shell", "environment": {"type": "container_auto", "memory_limit": "4g"}}]}, shell) == (0.12, True)
 
@@ -306,7 +307,7 @@ def test_a_tier_without_a_price_costs_the_vendors_usual_multiple(price, tier, co
 
 
 @pytest.mark.parametrize(
-    ("upstream", "own", "cost"), [("claude-haiku-4-5", {}, 0.02), ("claude-haiku-4-5", {"cache_read": 1}, 0.1), ("claude-unknown", {}, 0.2)]
+    ("upstream", "own", "cost"), [("claude-haiku-4-5", {}, 0.02), ("claude-haiku-4-5", {"cache_read": 1}, 0.1), ("claude-unknown", {}, 0.2), ("claude-haiku-4-5-20251001", {}, 0.02)]
 )
 def test_an_own_endpoint_inherits_the_cache_prices_of_its_upstream_model(upstream, own, cost):
     def config(url):
