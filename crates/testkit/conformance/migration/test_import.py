@@ -163,7 +163,9 @@ def test_a_bedrock_guardrail_and_a_spent_model_budget_are_not_lost(world):
 
 def test_the_spend_of_the_present_period_is_carried_over(world):
     budget = {"max_budget": 10, "budget_duration": "30d", "budget_reset_at": "2027-02-01T00:00:00"}
-    result, _ = world.imported(MODEL, [row("a", spend=3.5, **budget), row("b", spend=0, **budget)])
+    by_model = row("c", spend=4, model_max_budget={"chat": {"budget_limit": 5, "time_period": "30d"}})
+    result, report = world.imported(MODEL, [row("a", spend=3.5, **budget), row("b", spend=0, **budget), by_model])
+    assert [name for name in "abc" if f"`{name}` starts from 0" in report] == ["c"]
     assert result["keys"]["a"]["limits"] == [{"spend_per_month": "10", "already_spent": "3.5", "already_spent_until": "2027-02-01"}]
     assert result["keys"]["b"]["limits"] == [{"spend_per_month": "10"}]
 

@@ -8,7 +8,7 @@ use serde_json::{Map, Value, json};
 use tidegate_runtime::api_key::parse_imported_digest;
 
 use super::guardrails::Guardrails;
-use super::limits::{ImportedLimits, embedded, spend};
+use super::limits::{ImportedLimits, embedded, has_uncarried_spend};
 use super::models::Models;
 use super::{Context, is_unset, numbered, without_empty};
 use crate::import::source::Source;
@@ -115,12 +115,12 @@ impl<'a> Keys<'a> {
                     ImportOutcome::Todo,
                     format!("the key `{name}` is disabled: {}", problems.join("; ")),
                 );
-            } else if ["key", "team", "user"].iter().any(|table| !row[table]["budget_duration"].is_null() && spend(&row[table]) > 0.0) {
+            } else if ["key", "team", "user"].iter().any(|table| has_uncarried_spend(&row[table])) {
                 source.note_line(
                     &export.name,
                     *number,
                     ImportOutcome::Changed,
-                    format!("the current budget period of `{name}` starts from 0"),
+                    format!("a budget of `{name}` starts from 0, as the export lacks its present period: add `already_spent` to it"),
                 );
             }
             self.keys.insert(name, key);

@@ -136,7 +136,17 @@ fn slug_of<'m>(name: &str, models: &'m Models) -> Option<&'m str> {
     models.slug(name).or_else(|| models.slug(name.split_once('/')?.1))
 }
 
-pub(super) fn spend(row: &Value) -> f64 {
+/// Whether a row has spent something, and has a budget whose spend in the present period is unknown.
+pub(super) fn has_uncarried_spend(row: &Value) -> bool {
+    let of_models = embedded(&row["model_max_budget"]);
+    let has_period = |budget: &Value| !budget["budget_duration"].is_null() || !budget["time_period"].is_null();
+    let is_unknown = has_period(row) && row["budget_reset_at"].is_null()
+        || !is_unset(&embedded(&row["budget_limits"]))
+        || of_models.as_object().is_some_and(|budgets| budgets.values().any(has_period));
+    is_unknown && (spend(row) > 0.0 || !is_unset(&embedded(&row["model_spend"])))
+}
+
+fn spend(row: &Value) -> f64 {
     row["spend"].as_f64().or_else(|| row["spend"].as_str()?.parse().ok()).unwrap_or(0.0)
 }
 
