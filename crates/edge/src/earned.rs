@@ -31,9 +31,8 @@ struct Window {
     on_estimate: u32,
     rounds: Rounds,
     waiting: u32,
-    /// In micro-dollars: what those on their likely cost have reserved, and what the last request to end has cost.
+    /// The micro-dollars that those on their likely cost have reserved.
     reserved: u64,
-    last_cost: u64,
     /// Those that have ended since `ended_since`, and in the [`SETTLED_WITHIN`] before that.
     ended: [Ended; 2],
     ended_since: Option<Instant>,
@@ -83,10 +82,10 @@ impl Earned {
         Some(self.begin(&mut window, true))
     }
 
-    /// Starts a request that reserves its worst case. Also returns how many run with it.
-    pub(crate) fn on_worst_case(self: &Arc<Self>) -> (Running, u32) {
+    /// Starts a request that reserves its worst case. Also returns how many run with it, and what [`Waiting::uncounted_if_room`] does.
+    pub(crate) fn on_worst_case(self: &Arc<Self>) -> (Running, u32, u64) {
         let mut window = self.window.lock();
-        (self.begin(&mut window, false), window.running)
+        (self.begin(&mut window, false), window.running, window.uncounted(Instant::now()))
     }
 
     pub(crate) fn wait(self: &Arc<Self>) -> Waiting<'_> {
@@ -161,7 +160,6 @@ impl Drop for Running {
     fn drop(&mut self) {
         let mut window = self.of.window.lock();
         window.running -= 1;
-        window.last_cost = self.cost.unwrap_or(window.last_cost);
         if self.is_on_estimate {
             window.on_estimate -= 1;
             window.reserved -= self.likely_cost;
@@ -188,10 +186,10 @@ impl Window {
         if self.on_estimate < ALWAYS { 1.0 } else { self.rounds.overrun.max(1.0) }
     }
 
-    /// Running requests may be like the last one that has ended, and the cost of ended ones takes a moment to reach the counters.
+    /// Running requests may be like the dearest one of late, and the cost of ended ones takes a moment to reach the counters.
     fn uncounted(&mut self, now: Instant) -> u64 {
         let Ended { reserved, cost } = self.lately(now);
-        let of_running = self.last_cost.saturating_mul(self.on_estimate.into()).saturating_sub(self.reserved);
+        let of_running = self.rounds.highest_cost().saturating_mul(self.on_estimate.into()).saturating_sub(self.reserved);
         of_running.saturating_add(cost.saturating_sub(reserved))
     }
 

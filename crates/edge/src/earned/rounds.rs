@@ -13,6 +13,8 @@ pub(super) struct Rounds {
     pub(super) earned: u32,
     /// Long requests are most of those that run at any moment. This is the cost of those over their likely cost.
     pub(super) overrun: f32,
+    /// The highest cost of the last round that was judged.
+    judged_highest: u64,
 }
 
 #[derive(Debug, Default)]
@@ -22,6 +24,7 @@ struct Round {
     most_at_once: u32,
     /// Of the requests that have ended with output, in micro-dollars.
     ended: u32,
+    highest: u64,
     likely: f32,
     cost: f32,
     /// The sum of each cost times its overrun.
@@ -41,6 +44,7 @@ impl Rounds {
         let round = if number == self.number { &mut self.open } else { &mut self.closed };
         round.running -= 1;
         if let Some(cost) = cost {
+            round.highest = round.highest.max(cost);
             let [likely, cost] = [likely_cost.max(1) as f32, cost as f32];
             round.ended += 1;
             round.likely += likely;
@@ -54,12 +58,18 @@ impl Rounds {
         }
     }
 
+    /// Of one request in the last three rounds, in micro-dollars.
+    pub(super) fn highest_cost(&self) -> u64 {
+        self.judged_highest.max(self.closed.highest).max(self.open.highest)
+    }
+
     /// Within its estimate, each request of a round earns one more place. At 3 times the cost, each takes one away.
     fn judge(&mut self, round: &Round) {
         if round.cost > 0.0 {
             let gain = round.ended as f32 * (2.0 - round.cost / round.likely).min(1.0);
             self.earned = (self.earned as f32 + gain).clamp(0.0, round.most_at_once as f32) as u32;
             self.overrun = round.weighted / round.cost;
+            self.judged_highest = round.highest;
         }
     }
 }

@@ -480,9 +480,8 @@ fn what_a_regions_redis_has_taken_over_from_its_other_edges_counts_once() {
 
 #[test]
 fn an_edge_that_has_left_or_is_absent_from_a_reached_region_returns_its_part_of_credits() {
-    let names = |names: &[&str]| names.iter().map(|name| Arc::from(*name)).collect();
-    let cases: [(&[&str], &[&str], &[&str], bool); 4] =
-        [(&["eu/old"], &[], &[], true), (&[], &[], &["eu"], true), (&[], &["eu/old"], &["eu"], false), (&[], &[], &["us"], false)];
+    let names = |names: &str| names.split_whitespace().map(Arc::from).collect();
+    let cases = [("eu/old", "", "", true), ("", "", "eu", true), ("", "eu/old", "eu", false), ("", "", "us", false)];
     for (left, present, reached, is_returned) in cases {
         let terms = BudgetTerms {
             amount: 100,

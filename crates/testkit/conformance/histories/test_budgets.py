@@ -51,7 +51,8 @@ class Company:
                 "chat": {"service": "webhook", "base_url": f"{url}/webhook", "credentials": ["none"]},
             },
             "organisations": {"acme": {}},
-            "workspaces": {team: {"organisation": "acme", "limits": [limit]} for team, limit in self.limits.items()},
+            "workspaces": {team: {"organisation": "acme", "limits": [limit]} for team, limit in self.limits.items()}
+            | {"team": {"organisation": "acme", "limits": [{"spend_per_week": 20}]}},
             "issuers": {"company": {"issuer": url, "jwks": f"{url}/keys", "audiences": ["tidegate"], "mappings": mappings}},
         }
 
@@ -192,7 +193,8 @@ def test_budgets_per_user_leave_the_bound_of_their_key(company):
     assert set(statuses) == {200, 402}
     assert 0.99 * 5 <= sum(person.billed() for person in people) <= 5 + 8 * 0.19
 
-    key = company.key({"limits": [limits[0], {"spend_per_week": 1_000}], "rules": {"trust_user": True}})
+    # Like people who sign in, they do not wait for the budget of a team.
+    key = company.key({"limits": [limits[0]], "rules": {"trust_user": True}}, "--workspace", "team")
     assert at_once([Agent(company.customer(key, fields={"user": f"user-{number}"}), GPT, 100) for number in range(40)], ["eu-1"]) == {200: 40}
 
 

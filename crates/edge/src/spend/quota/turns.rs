@@ -66,9 +66,10 @@ impl Turn<'_> {
     }
 
     async fn on_worst_case(&self) -> Decided {
-        let (running, at_once) = self.earned.on_worst_case();
+        let (running, at_once, uncounted) = self.earned.on_worst_case();
         let elsewhere = (self.edges() - 1) * u64::from(ALWAYS);
-        let (held, estimate) = self.reserve(1.0, |padding| Basis::WorstCase { margin: elsewhere.saturating_mul(padding) }).await?;
+        let (held, estimate) =
+            self.reserve(1.0, |padding| Basis::WorstCase { margin: elsewhere.saturating_mul(padding).saturating_add(uncounted) }).await?;
         self.check_providers(&estimate.usage, (elsewhere + u64::from(at_once)).saturating_sub(ALWAYS.into())).await?;
         Ok(held.earning(running, &estimate))
     }
