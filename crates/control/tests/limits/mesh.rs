@@ -295,7 +295,8 @@ impl Mesh {
             let Control { state, table, .. } = &mut *self.control.lock();
             let table = table.as_mut()?;
             let spent = |name: &Arc<str>| self.ledger.lock().get(name).cloned().unwrap_or_default().into_iter().collect();
-            let ledger = table.needs_ledger(state, &reports).into_iter().map(|name| (Arc::clone(&name), spent(&name))).collect();
+            let ledger =
+                table.needs_ledger(state, &reports, monotonic()).into_iter().map(|name| (Arc::clone(&name), spent(&name))).collect();
             table.report(Received { state, reports: &reports, ledger: &ledger, now: monotonic(), unix_us: Virtual.now() })
         };
         one_way().await?;

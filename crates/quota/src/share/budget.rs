@@ -76,7 +76,7 @@ pub struct GrantRow {
 pub struct BudgetAllocator {
     terms: BudgetTerms,
     cells: BTreeMap<Arc<str>, Cell>,
-    /// What each region had spent when this allocator began.
+    /// What each region had spent when the ledger was last read.
     ledger: Vec<(Arc<str>, u64)>,
     sequence: u64,
     /// What counts twice: a region's Redis is restored with all of the region's spend, also with that of edges which count by themselves.
@@ -121,6 +121,20 @@ impl BudgetAllocator {
         self.terms = terms;
     }
 
+    /// Whether edges are gone, whose last requests only the ledger can have.
+    pub fn has_lost_edges(&self) -> bool {
+        self.cells.keys().any(|name| self.terms.is_gone(name))
+    }
+
+    /// Takes over what the `ledger` has of each region now.
+    pub fn set_ledger(&mut self, ledger: Vec<(Arc<str>, u64)>) {
+        self.ledger = ledger;
+        for cell in self.cells.values_mut().filter(|cell| cell.has_reported) {
+            cell.spent_at_ledger = Some(cell.spend.settled());
+        }
+        self.apply_ledger();
+    }
+
     /// See [`BudgetAllocator::set_terms`].
     pub fn terms(&self) -> &BudgetTerms {
         &self.terms
@@ -155,6 +169,7 @@ impl BudgetAllocator {
         let cell = self.cells.entry(Arc::clone(member.cell)).or_default();
         let known = (!std::mem::replace(&mut cell.has_explained, true)).then(|| cell.settled());
         cell.hear(member.edge, report, &mut self.sequence, now);
+        cell.spent_at_ledger.get_or_insert(cell.spend.settled());
         cell.without_grant = [cell.without_grant[1].max(allowance[0]), allowance[1]];
         let newly_explained = known.map_or(0, |known| cell.settled().saturating_sub(known));
         if self.terms.division == Division::Optimistic {
@@ -268,10 +283,10 @@ impl BudgetAllocator {
         [before, super::BudgetTotal { own: spent, ..before }].map(|total| total.without_grant(self.terms.amount, self.terms.parts))
     }
 
-    /// A region has spent at least what the ledger says, beside what its edges that count by themselves have reported.
+    /// A region has spent at least what the ledger says, beside what its edges that count by themselves had spent by then.
     fn apply_ledger(&mut self) {
         for (region, spent) in &self.ledger {
-            let of_edges: u64 = self.edges_of(region).map(Cell::spent).sum();
+            let of_edges: u64 = self.edges_of(region).map(|cell| cell.spent_at_ledger.unwrap_or(cell.spent())).sum();
             self.cells.entry(Arc::clone(region)).or_default().in_ledger = spent.saturating_sub(of_edges);
         }
     }

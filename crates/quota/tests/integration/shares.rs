@@ -498,3 +498,16 @@ fn an_edge_that_has_left_or_is_absent_from_a_reached_region_returns_its_part_of_
         assert_eq!(allocator.pending(false).contains(&GrantRow { cell: "eu/old".into(), total: 0 }), is_returned);
     }
 }
+
+#[test]
+fn what_the_ledger_has_of_lost_edges_counts_however_much_the_others_spend() {
+    let terms = BudgetTerms { amount: 100, division: Division::Standing, ..BudgetTerms::default() };
+    let mut allocator = BudgetAllocator::new(terms, [], vec![("eu".into(), 30)], 0);
+    let name: Arc<str> = "eu/new".into();
+    let elsewhere_at = |allocator: &mut BudgetAllocator, spent| {
+        allocator.report(&Member { cell: &name, edge: &name }, &ShareReport { spent, ..ShareReport::default() }, 0).spent_elsewhere
+    };
+    assert_eq!([10, 50].map(|spent| elsewhere_at(&mut allocator, spent)), [20, 20]);
+    allocator.set_ledger(vec![("eu".into(), 90)]);
+    assert_eq!([50, 55].map(|spent| elsewhere_at(&mut allocator, spent)), [40, 40]);
+}

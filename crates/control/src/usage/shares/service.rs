@@ -146,7 +146,7 @@ impl Inner {
     /// The response of this node, if it leads, its ledger is open, and a quorum has said so lately. The status is read now, after the
     /// report came. An assignment's lease runs from when the report was sent, which is earlier than this check.
     async fn respond(&self, reports: &ShareReports) -> Option<Assign> {
-        let organisations = self.table.lock().as_mut()?.1.needs_ledger(&self.parts.published.load(), reports);
+        let organisations = self.table.lock().as_mut()?.1.needs_ledger(&self.parts.published.load(), reports, self.parts.clock.micros());
         let ledger = if organisations.is_empty() { HashMap::new() } else { self.spent_by(organisations).await };
         let status = self.parts.proposer.agreement().status();
         if !leads(&status) {

@@ -53,6 +53,8 @@ struct Budget {
     name: LimitName,
     /// With the most that a person can be granted.
     amount: u64,
+    /// Of credits: when the ledger was last read.
+    ledger_read: Micros,
 }
 
 /// An edge's message, with what the leader has looked up for it.
@@ -98,13 +100,14 @@ impl ShareTable {
         }
     }
 
-    /// The organizations among these reports whose credits cannot be divided before the ledger is read.
-    pub fn needs_ledger(&mut self, state: &State, reports: &ShareReports) -> Vec<Arc<str>> {
+    /// The organizations among these reports whose credits need the ledger: before they are divided, and again while edges are lost.
+    pub fn needs_ledger(&mut self, state: &State, reports: &ShareReports, now: Micros) -> Vec<Arc<str>> {
+        let is_stale = |budget: &Budget| now >= budget.ledger_read + LEDGER_READ_EVERY && budget.allocator.has_lost_edges();
         let names = reports.reports.iter().take(MOST_REPORTS).filter_map(|wire| limit_name(wire.limit.as_ref()?).ok());
         let is_new = |name: &LimitName| {
             name.scope == Scope::Organisation
                 && name.shared() == Shared::Budget
-                && !self.budgets.contains_key(&*name.to_string())
+                && self.budgets.get(&*name.to_string()).is_none_or(is_stale)
                 && self.limit(state, name).is_some_and(|limit| division(&limit) == Division::Standing)
         };
         names.filter(is_new).map(|name| name.owner).collect()
@@ -187,12 +190,17 @@ impl ShareTable {
             if terms.division == Division::Optimistic {
                 allocator.resume(self.totals.get(&key));
             }
-            let budget = Budget { allocator, name, amount: most };
+            let budget = Budget { allocator, name, amount: most, ledger_read: now };
             self.budgets.extend((self.budgets.len() < MOST_LIMITS).then(|| (Arc::clone(&key), budget)));
         }
         let budget = self.budgets.get_mut(&key)?;
         budget.amount = most;
+        let is_standing = terms.division == Division::Standing;
         budget.allocator.set_terms(terms);
+        if is_standing && let Some(spent) = ledger.get(&budget.name.owner).filter(|_| budget.ledger_read < now) {
+            budget.ledger_read = now;
+            budget.allocator.set_ledger(spent.clone());
+        }
         let assign = budget.allocator.report(&Member { cell: &who.cell, edge: &who.edge }, &wire.report(), now);
         if budget.allocator.terms().division == Division::Optimistic {
             self.totals.set(&key, budget.period_end_ms(), budget.allocator.spend().collect());
@@ -341,6 +349,8 @@ fn is_near(period: &Period, unix_us: u64) -> bool {
     period.start < unix_us.saturating_add(CLOCKS_DIFFER) && unix_us < period.end.saturating_add(CLOCKS_DIFFER)
 }
 
+/// The open requests of a lost edge are charged after a minute.
+const LEDGER_READ_EVERY: Micros = 10_000_000;
 /// As many limits in use at once as a leader tracks; about 1 KiB each.
 const MOST_LIMITS: usize = 200_000;
 /// The most reports of one edge at once.

@@ -16,6 +16,8 @@ pub(super) struct Cell {
     pub(super) spend: CellSpend,
     /// It has spent at least this.
     pub(super) in_ledger: u64,
+    /// Of an edge that counts by itself: what the ledger has of its spend. `None` before its first report.
+    pub(super) spent_at_ledger: Option<u64>,
     pub(super) is_standing: bool,
     pub(super) is_removed: bool,
     /// What it should have.
