@@ -329,6 +329,12 @@ impl Share {
         rests
     }
 
+    /// Lets the share rest until it is next asked for, because another one is reported under its name.
+    pub(super) fn dismiss(&self) {
+        self.is_report_requested.store(false, Ordering::SeqCst);
+        self.is_awake.store(false, Ordering::SeqCst);
+    }
+
     /// Has a budget reported if its store has something that the leader lacks.
     pub(crate) fn review(self: &Arc<Self>) {
         if self.kind() == Shared::Budget && self.leader.is_sharing() && !self.is_to_review.swap(true, Ordering::Relaxed) {

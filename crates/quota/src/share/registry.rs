@@ -1,6 +1,7 @@
 //! The shares of an edge. They live as long as their limits do, over changes of the configuration.
 
 use std::collections::HashMap;
+use std::collections::hash_map::Entry;
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
@@ -97,16 +98,24 @@ impl Shares {
     /// The share of a limit.
     pub(crate) fn of(&self, bucket: &Bucket, name: LimitName, alone: impl FnOnce() -> LimitSet) -> Arc<Share> {
         let mut all = self.all.lock();
-        if let Some(share) = all.by_key.get(&bucket.key) {
-            share.set_limit(Arc::new(alone()));
-            return Arc::clone(share);
-        }
-        let share = Arc::new(Share::new(name.clone(), Arc::clone(&self.leader), Arc::new(alone())));
-        all.by_key.insert(bucket.key.clone(), Arc::clone(&share));
+        let share = match all.by_key.entry(bucket.key.clone()) {
+            Entry::Occupied(known) => {
+                known.get().set_limit(Arc::new(alone()));
+                Arc::clone(known.get())
+            }
+            Entry::Vacant(place) => {
+                Arc::clone(place.insert(Arc::new(Share::new(name.clone(), Arc::clone(&self.leader), Arc::new(alone())))))
+            }
+        };
         if share.kind() == Shared::Budget {
             all.budgets.insert(name, Arc::downgrade(&share));
         }
         share
+    }
+
+    /// Whether this budget has been given another counter since.
+    pub(super) fn is_superseded(&self, share: &Arc<Share>) -> bool {
+        self.all.lock().budgets.get(share.name()).is_some_and(|latest| latest.as_ptr() != Arc::as_ptr(share))
     }
 
     /// The leader needs a report of this budget.

@@ -140,12 +140,16 @@ impl ShareReporter {
             woken.extend((!schedule.share.sleep()).then_some(schedule.share));
         }
         for share in woken {
+            // A key that has moved to another organization has two counters of one name.
+            if !share.was_asked() && self.shares.is_superseded(&share) {
+                share.dismiss();
+                continue;
+            }
             let period = share.period_at(wall);
             let schedule =
                 self.awake.entry(share.name().in_period(period).to_string()).or_insert_with(|| Schedule::new(Arc::clone(&share), period));
             if !Arc::ptr_eq(&schedule.share, &share) {
-                // Its key has moved to another organization, and has another counter.
-                std::mem::replace(schedule, Schedule::new(share, period)).share.sleep();
+                std::mem::replace(schedule, Schedule::new(share, period)).share.dismiss();
             }
         }
         self.awake.retain(|_, schedule| !schedule.rests(now) || !schedule.share.sleep());

@@ -243,3 +243,34 @@ async fn a_key_at_half_its_rate_is_served_as_soon_as_the_store_is_back() {
     })
     .await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_budget_is_still_reported_after_its_key_has_moved_to_another_organization() {
+    use tidegate_quota::{ShareReporter, Shares, monotonic};
+    for former_wakes_last in [false, true] {
+        bench(async |bench| {
+            let shares = Arc::new(Shares::default());
+            shares.configure("eu", &["eu".into(), "us".into()]);
+            shares.leader().heard(monotonic());
+            let budget = [Limit { global: true, ..Limit::new(Scope::Key, Dimension::Spend(Window::Month), 1_000_000) }];
+            let of = |organisation: &str| {
+                let subject = Subject { organisation: organisation.into(), workspace: None, key: "k".into() };
+                Arc::new(LimitSet::compile(subject, &budget, StoreDown::Local).unwrap().with_shares(&shares))
+            };
+            let _former = of("before");
+            let mut woken = shares.all();
+            let present = of("acme");
+            let other = shares.all().into_iter().find(|share| !Arc::ptr_eq(share, &woken[0])).unwrap();
+            woken.insert(usize::from(!former_wakes_last), other);
+            woken.iter().for_each(tidegate_quota::Share::request_report);
+            let mut reporter = ShareReporter::new(Arc::clone(&shares), true, 1);
+            assert_eq!(reporter.reports(&*bench.gate).await.len(), 1);
+
+            drop(bench.gate.reserve(&bench.request(&present, usage(300))).await);
+            pause(1_100).await;
+            let reports = reporter.reports(&*bench.gate).await;
+            assert_eq!(reports.iter().map(|(_, report)| report.demand).collect::<Vec<_>>(), [300], "{former_wakes_last}");
+        })
+        .await;
+    }
+}
