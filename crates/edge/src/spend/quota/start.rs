@@ -84,9 +84,10 @@ pub(crate) async fn restore(store: &dyn QuotaStore, budgets: &Budgets, spent: &S
             Err(error) => Err(error),
         };
         if restored.is_ok() {
-            for Due { entry, elsewhere, .. } in due {
-                if let Some(elsewhere) = elsewhere {
-                    entry.bucket.set_spent_elsewhere(entry.period, *elsewhere);
+            for of_counter in due.chunk_by(|one, next| Arc::ptr_eq(&one.entry.bucket, &next.entry.bucket)) {
+                let entry = &of_counter[0].entry;
+                if let Some(elsewhere) = of_counter.iter().filter_map(|due| due.elsewhere).max() {
+                    entry.bucket.set_spent_elsewhere(entry.period, elsewhere);
                 }
                 entry.bucket.review_share();
             }
@@ -195,63 +196,44 @@ impl Budgets {
         for bucket in limits.buckets(limits.select_all()) {
             let Meter::Budget(window) = bucket.meter() else { continue };
             let limit = &bucket.limit;
-            let mut filter = filter_of(account, key, bucket.limit.scope);
-            let name = bucket.is_of_end_user().then(|| spent.own.budget_name(&bucket.key)).flatten();
-            let is_marked = name.is_some();
-            match (limits.user(), name) {
-                _ if !limit.per_user => {}
-                (_, Some(name)) => filter = Filter { user: Some(name.to_string()), ..Filter::default() },
-                // Below feature level 8, the ledger has end users at most by UTC day, and without models.
-                (Some(_), None)
-                    if limit.model.is_some()
-                        || limit.provider.is_some()
-                        || limit.utc_offset_minutes != 0
-                        || limit.time_zone.is_some()
-                        || !limit.dimension.is_spend() =>
-                {
-                    continue;
-                }
-                (Some(user), None) => filter.user = Some(user.to_owned()),
-                // All of its requests count for its users.
-                (None, None) if account.rules.as_ref().is_some_and(|rules| rules.trusted_users.is_some()) && account.person.is_none() => {
-                    filter.user = Some(String::new());
-                }
-                (None, None) => filter.key = Some(key.to_owned()),
-            }
+            let sources = sources_of(account, key, bucket, spent);
             let period = limit.period(now_us, window);
-            let Some(since_us) = since(bucket, period) else { continue };
-            // All limits of a token are its person's. A personal key may have some of its own.
-            let is_of_person = if limit.scope == Scope::Key { limit.of_person || limits.person().is_none() } else { limit.per_user };
-            let part = |(organisation, key): &(Option<Arc<str>>, Arc<str>)| Part {
-                owner: owner_of(organisation.as_ref(), key),
-                filter: Filter { key: Some(key.to_string()), ..filter.clone() },
-            };
-            let parts: Vec<Part> = match account.person.as_ref().filter(|_| is_of_person) {
-                Some(person) => with_former_ids(&person.spenders, spent).iter().map(part).collect(),
-                None if filter.key.as_deref() == Some(key) => {
-                    with_former_ids(&[(account.organisation.clone(), key.into())], spent).iter().map(part).collect()
-                }
-                None => vec![Part { owner: owner_of(account.organisation.as_ref(), key), filter }],
-            };
-            let mut due = Due {
-                entry: SpentEntry { bucket: Arc::clone(bucket), period, used: 0 },
-                elsewhere: None,
-                is_marked,
-                window,
-                since_us,
-                parts,
-            };
-            let counted = Counted::of(bucket, is_marked, spent);
-            let own = |part: &Part| {
-                let read = |span| {
-                    let rows = spent.own.query(&(&counted.question(&part.filter, span)).into(), now_us / 1_000);
-                    counted.sum(rows.inspect_err(|error| tracing::warn!(%error, "cannot read this edge's usage totals")).iter().flatten())
+            let Some(since_us) = (!sources.is_empty()).then(|| since(bucket, period)).flatten() else { continue };
+            for (filter, is_marked) in sources {
+                // All limits of a token are its person's. A personal key may have some of its own.
+                let is_of_person = if limit.scope == Scope::Key { limit.of_person || limits.person().is_none() } else { limit.per_user };
+                let part = |(organisation, key): &(Option<Arc<str>>, Arc<str>)| Part {
+                    owner: owner_of(organisation.as_ref(), key),
+                    filter: Filter { key: Some(key.to_string()), ..filter.clone() },
                 };
-                let (whole, before) = due.spans(&part.filter, spent, now_us);
-                counted.amount(read(whole), before.map(read))
-            };
-            due.entry.used = due.parts.iter().filter(|part| is_marked || part.filter.user.is_none()).map(own).sum();
-            self.by_organisation.entry(Arc::clone(&limits.subject().organisation)).or_default().push(due);
+                let parts: Vec<Part> = match account.person.as_ref().filter(|_| is_of_person) {
+                    Some(person) => with_former_ids(&person.spenders, spent).iter().map(part).collect(),
+                    None if filter.key.as_deref() == Some(key) => {
+                        with_former_ids(&[(account.organisation.clone(), key.into())], spent).iter().map(part).collect()
+                    }
+                    None => vec![Part { owner: owner_of(account.organisation.as_ref(), key), filter }],
+                };
+                let mut due = Due {
+                    entry: SpentEntry { bucket: Arc::clone(bucket), period, used: 0 },
+                    elsewhere: None,
+                    is_marked,
+                    window,
+                    since_us,
+                    parts,
+                };
+                let counted = Counted::of(bucket, is_marked, spent);
+                let own = |part: &Part| {
+                    let read = |span| {
+                        let rows = spent.own.query(&(&counted.question(&part.filter, span)).into(), now_us / 1_000);
+                        counted
+                            .sum(rows.inspect_err(|error| tracing::warn!(%error, "cannot read this edge's usage totals")).iter().flatten())
+                    };
+                    let (whole, before) = due.spans(&part.filter, spent, now_us);
+                    counted.amount(read(whole), before.map(read))
+                };
+                due.entry.used = due.parts.iter().filter(|part| is_marked || part.filter.user.is_none()).map(own).sum();
+                self.by_organisation.entry(Arc::clone(&limits.subject().organisation)).or_default().push(due);
+            }
         }
     }
 
@@ -487,6 +469,32 @@ impl<'a> Counted<'a> {
             && self.providers.as_ref().is_none_or(|names| names.contains(&&*facets.provider))
             && self.free.as_ref().is_none_or(|free| free.contains(&*facets.model))
     }
+}
+
+/// The totals that say what a counter should be, and whether they are [`Due::is_marked`]. The largest of them counts.
+fn sources_of(account: &Account, key: &str, bucket: &Bucket, spent: &Spent<'_>) -> Vec<(Filter, bool)> {
+    let limit = &bucket.limit;
+    let filter = filter_of(account, key, limit.scope);
+    if !limit.per_user {
+        return vec![(filter, false)];
+    }
+    let name = bucket.is_of_end_user().then(|| spent.own.budget_name(&bucket.key)).flatten();
+    let marked = name.map(|name| Filter { user: Some(name.to_string()), ..Filter::default() });
+    let unmarked = match account.limits.as_ref().and_then(|limits| limits.user()) {
+        // All that was spent below feature level 8 is at most there by name and UTC day, and without models.
+        Some(user) => {
+            let is_utc = limit.utc_offset_minutes == 0 && limit.time_zone.is_none();
+            let is_by_day = is_utc && limit.model.is_none() && limit.provider.is_none() && limit.dimension.is_spend();
+            is_by_day.then(|| Filter { user: Some(user.to_owned()), ..filter })
+        }
+        None if marked.is_some() => None,
+        // All of its requests count for its users.
+        None if account.rules.as_ref().is_some_and(|rules| rules.trusted_users.is_some()) && account.person.is_none() => {
+            Some(Filter { user: Some(String::new()), ..filter })
+        }
+        None => Some(Filter { key: Some(key.to_owned()), ..filter }),
+    };
+    marked.map(|filter| (filter, true)).into_iter().chain(unmarked.map(|filter| (filter, false))).collect()
 }
 
 fn filter_of(account: &Account, key: &str, scope: Scope) -> Filter {
