@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 use std::ops::Range;
+use std::time::Duration;
 
 use http::StatusCode;
 use schemars::JsonSchema;
@@ -48,9 +49,13 @@ pub(super) async fn add(admin: Admin, Write(context, body): Write<NewCreditEntry
     }))
 }
 
+/// By then, edges have reported the requests that ended before the call.
+const USAGE_ARRIVES: Duration = Duration::from_secs(3);
+
 /// All that an organization has been charged. Nothing on a node without a disk, which has no totals.
 async fn charged_ever(admin: &Admin, organisation: &str) -> Result<Money> {
     let Some(usage) = &admin.parts.usage else { return Ok(Money::ZERO) };
+    tokio::time::sleep(USAGE_ARRIVES).await;
     let now_ms = admin.parts.clock.unix_millis();
     let filter = Filter { organisation: Some(organisation.to_owned()), ..Filter::default() };
     let question = Question { series: Series::Lifetime, filter, by: Vec::new(), by_period: false };
