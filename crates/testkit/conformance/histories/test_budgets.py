@@ -195,7 +195,9 @@ def test_budgets_per_user_leave_the_bound_of_their_key(company):
 
     # Like people who sign in, they do not wait for the budget of a team.
     key = company.key({"limits": [limits[0]], "rules": {"trust_user": True}}, "--workspace", "team")
-    assert at_once([Agent(company.customer(key, fields={"user": f"user-{number}"}), GPT, 100) for number in range(40)], ["eu-1"]) == {200: 40}
+    assert at_once([Agent(company.customer(key, fields={"user": f"user-{number}"}), GPT, 100) for number in range(40)], ["eu-1"]) == {
+        200: 40
+    }
 
 
 @pytest.mark.parametrize(("budget", "output", "statuses"), [(30, 100, {200}), (5, 6_000, {200, 402, 429})])
@@ -309,12 +311,18 @@ def test_a_grant_and_a_raised_limit_work_at_once_and_a_renamed_issuer_refills_no
 
 
 def test_a_renamed_issuer_refills_nothing_at_a_standalone_edge(company, tmp_path):
-    entry = company.config["issuers"][next(iter(company.config["issuers"]))] | {"mappings": [{"policy": {"limits": [{"spend_per_week": 1}]}}]}
+    entry = company.config["issuers"][next(iter(company.config["issuers"]))] | {
+        "mappings": [{"policy": {"limits": [{"spend_per_week": 1}]}}]
+    }
     with closing(Regions(tmp_path)) as alone:
         person = Person(company.vendor, alone, "lonely", company.vendor.token("lonely", "guests"), 1)
         for name in ("first", "second", "third"):
             providers = {"openai": company.config["providers"]["openai"]}
-            alone.start_node("edge", "eu-1", {"listeners": [{"address": alone.address("eu-1")}], "catalog": "shipped", "providers": providers, "issuers": {name: entry}})
+            alone.start_node(
+                "edge",
+                "eu-1",
+                {"listeners": [{"address": alone.address("eu-1")}], "catalog": "shipped", "providers": providers, "issuers": {name: entry}},
+            )
             alone.await_response("eu-1", "eu-1 operations", "/readyz")
             assert Agent(person, context=100).ask(output=4_000) == 200
             person.await_count()

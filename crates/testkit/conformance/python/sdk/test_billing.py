@@ -290,15 +290,23 @@ def test_a_container_is_charged_once_for_its_session(gateway):
 
 @pytest.mark.parametrize(("tools", "cost"), [([EXECUTION], 0.0342), ([EXECUTION, SEARCH], 0.03)])
 def test_claudes_code_execution_is_charged_except_beside_a_web_tool(gateway, tools, cost):
-    used = message() | {"content": [{"type": "server_tool_use", "id": "s", "name": "bash_code_execution", "input": {}}, {"type": "text", "text": "1"}]}
+    used = message() | {
+        "content": [{"type": "server_tool_use", "id": "s", "name": "bash_code_execution", "input": {}}, {"type": "text", "text": "1"}]
+    }
     assert ask(gateway, MESSAGES, OPUS, {"tools": tools}, used).json()["usage"]["cost"] == cost
 
 
-@pytest.mark.parametrize(("price", "tier", "cost"), [(10, "priority", 0.024), (10, "flex", 0.006), (10, "default", 0.012), (0, "priority", 0)])
+@pytest.mark.parametrize(
+    ("price", "tier", "cost"), [(10, "priority", 0.024), (10, "flex", 0.006), (10, "default", 0.012), (0, "priority", 0)]
+)
 def test_a_tier_without_a_price_costs_the_vendors_usual_multiple(price, tier, cost):
     def config(url):
         own = {"provider": "openai", "model": "house/own", "context_length": 8192, "prices": {"prompt": price, "completion": price}}
-        return {"providers": {"openai": {"base_url": f"{url}/v1", "credentials": ["none"]}}, "models": {"house/own": {}}, "endpoints": [own]}
+        return {
+            "providers": {"openai": {"base_url": f"{url}/v1", "credentials": ["none"]}},
+            "models": {"house/own": {}},
+            "endpoints": [own],
+        }
 
     with scripted(config) as gateway:
         usage = {"prompt_tokens": 1000, "completion_tokens": 200}
@@ -307,7 +315,13 @@ def test_a_tier_without_a_price_costs_the_vendors_usual_multiple(price, tier, co
 
 
 @pytest.mark.parametrize(
-    ("upstream", "own", "cost"), [("claude-haiku-4-5", {}, 0.02), ("claude-haiku-4-5", {"cache_read": 1}, 0.1), ("claude-unknown", {}, 0.2), ("claude-haiku-4-5-20251001", {}, 0.02)]
+    ("upstream", "own", "cost"),
+    [
+        ("claude-haiku-4-5", {}, 0.02),
+        ("claude-haiku-4-5", {"cache_read": 1}, 0.1),
+        ("claude-unknown", {}, 0.2),
+        ("claude-haiku-4-5-20251001", {}, 0.02),
+    ],
 )
 def test_an_own_endpoint_inherits_the_cache_prices_of_its_upstream_model(upstream, own, cost):
     def config(url):
