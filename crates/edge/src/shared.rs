@@ -126,6 +126,8 @@ pub(crate) struct Spend {
     pub(crate) mesh_totals: Option<MeshTotals>,
     /// Keys or their owners have changed: the counters of new limits must be raised to what was spent.
     pub(crate) limits_changed: Notify,
+    /// How many edges the region has, as control nodes have last said.
+    pub(crate) region_edges: tokio::sync::watch::Sender<u32>,
 }
 
 /// What requests leave behind for the operations port, the console and the logs.
@@ -185,6 +187,7 @@ impl Shared {
     pub(crate) fn set_region_edges(&self, edges: u32) {
         let gate = self.spend.quotas.gate();
         gate.set_live_edges(edges);
+        self.spend.region_edges.send_if_modified(|known| std::mem::replace(known, edges) != edges);
         if !self.counts_region() && self.state.load().owners.shares().set_has_peers(gate.live_edges() > 1) {
             self.spend.limits_changed.notify_one();
         }

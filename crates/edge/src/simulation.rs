@@ -208,6 +208,7 @@ fn shared(config: EdgeConfig, key_grace: Duration, clock: Clock) -> Arc<Shared> 
             quotas: Arc::new(Quotas::new(gate, remote, quota_metrics)),
             mesh_totals: None,
             limits_changed: Notify::new(),
+            region_edges: tokio::sync::watch::Sender::default(),
         },
         records: Records {
             notes: Notes::default(),

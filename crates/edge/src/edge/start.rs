@@ -142,7 +142,14 @@ impl Edge {
                 region: RegionHealth::default(),
                 uptime: Uptime::default(),
             },
-            spend: Spend { totals, mesh_totals, ledger, quotas, limits_changed: Notify::new() },
+            spend: Spend {
+                totals,
+                mesh_totals,
+                ledger,
+                quotas,
+                limits_changed: Notify::new(),
+                region_edges: tokio::sync::watch::Sender::default(),
+            },
             records: Records {
                 content: ContentSink::open(config.ledger.content.as_ref(), config.ledger.queue.content, metrics.content_dropped.clone())?,
                 access_log: AccessLog::open(&config.access_log, metrics.access_log_dropped.clone())?,

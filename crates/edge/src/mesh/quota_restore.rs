@@ -13,7 +13,7 @@ use tidegate_quota::KnownRegions;
 use tidegate_runtime::Shutdown;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use self::rounds::{EVERY, PAUSES, Rounds};
+use self::rounds::{FullRounds, PAUSES, Rounds};
 use crate::active_config::auth::{Keys, Membership, Owners};
 use crate::active_config::state::RoutingState;
 use crate::config::StoreConfig;
@@ -26,14 +26,26 @@ use crate::spend::quota::{Bound, Budgets, Fallback, MeshRegion, Restored, Spent,
 pub(crate) async fn keep_restored(shared: Arc<Shared>, stopped: Shutdown) {
     let mut rounds = Rounds::new(!matches!(shared.config.quota.store, StoreConfig::Memory));
     let mut counters = Counters { shut_until: Some(Instant::now() + TOTALS_AWAITED), ..Counters::default() };
-    let mut all_due = Instant::now() + if shared.config.control.is_some() { LOST_EDGE_CHARGED_WITHIN } else { EVERY };
+    let mut full_rounds = FullRounds::new(Instant::now());
+    if shared.config.control.is_some() {
+        // This edge may replace one.
+        full_rounds.edge_lost(Instant::now());
+    }
+    let mut region_edges = shared.spend.region_edges.subscribe();
+    let mut edges = *region_edges.borrow_and_update();
     loop {
-        let due = rounds.due().unwrap_or(all_due);
+        let due = rounds.due().unwrap_or(full_rounds.due());
         // Dropping the losing branches is safe: a notice that nobody waited for is kept.
         tokio::select! {
             biased;
             () = stopped.requested() => return,
             () = shared.spend.limits_changed.notified() => rounds.changed(Instant::now()),
+            Ok(()) = region_edges.changed() => {
+                let before = std::mem::replace(&mut edges, *region_edges.borrow_and_update());
+                if edges < before {
+                    full_rounds.edge_lost(Instant::now());
+                }
+            }
             () = in_doubt(&shared), if rounds.heeds_doubt() => {
                 rounds.doubted(Instant::now());
                 counters.in_flux_since = None;
@@ -45,9 +57,9 @@ pub(crate) async fn keep_restored(shared: Arc<Shared>, stopped: Shutdown) {
                     counters.forget();
                 }
                 counters.tell(&shared, follows_a_loss, Bound::Upper).await;
-                if Instant::now() >= all_due {
+                if Instant::now() >= full_rounds.due() {
                     counters.forget();
-                    all_due = Instant::now() + EVERY;
+                    full_rounds.begin(Instant::now());
                     counters.tell(&shared, false, Bound::Lower).await;
                 }
                 rounds.done(follows_a_loss, Instant::now());
@@ -256,8 +268,6 @@ fn spent_at<'a>(shared: &'a Shared, state: &'a RoutingState, bound: Bound) -> Sp
     Spent { own, region: shared.spend.totals.region(), retention, state, probing: None, users: Vec::new(), bound }
 }
 
-/// A new edge may replace a lost one, whose open requests the leader charges after a minute.
-const LOST_EDGE_CHARGED_WITHIN: Duration = Duration::from_secs(80);
 /// A little less than postpaid requests wait, so that they get at least this edge's own totals.
 const TOTALS_AWAITED: Duration = Duration::from_millis(3_900);
 /// While requests wait for them.

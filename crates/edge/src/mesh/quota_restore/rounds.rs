@@ -58,8 +58,37 @@ impl Rounds {
     }
 }
 
+/// When every counter is compared with the totals: regularly, and once those have the open requests of a lost edge.
+#[derive(Debug)]
+pub(super) struct FullRounds {
+    due: Instant,
+    /// When the totals have those of the last edge that was lost.
+    charged: Option<Instant>,
+}
+
+impl FullRounds {
+    pub(super) fn new(now: Instant) -> Self {
+        Self { due: now + EVERY, charged: None }
+    }
+
+    pub(super) fn edge_lost(&mut self, now: Instant) {
+        self.due = self.due.min(*self.charged.insert(now + LOST_EDGE_CHARGED_WITHIN));
+    }
+
+    pub(super) fn due(&self) -> Instant {
+        self.due
+    }
+
+    pub(super) fn begin(&mut self, now: Instant) {
+        self.due = self.charged.filter(|charged| *charged > now).unwrap_or(now + EVERY);
+    }
+}
+
+/// The leader charges its open requests after a minute.
+const LOST_EDGE_CHARGED_WITHIN: Duration = Duration::from_secs(80);
+
 /// All counters are restored this often, in case something was lost without a notice.
-pub(super) const EVERY: Duration = Duration::from_secs(3_600);
+const EVERY: Duration = Duration::from_secs(3_600);
 /// Pauses before each round after a loss. The first one leaves every edge of the region the time to notice (half a second) and to pass its
 /// journal on: a prepaid key is open again after it.
 pub(super) const PAUSES: [Duration; 6] = [
@@ -74,6 +103,21 @@ pub(super) const PAUSES: [Duration; 6] = [
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn every_lost_edge_is_followed_by_a_full_round_and_none_delays_one() {
+        let start = Instant::now();
+        let at = |seconds| start + Duration::from_secs(seconds);
+        let mut rounds = FullRounds::new(start);
+        assert_eq!(rounds.due(), start + EVERY);
+        rounds.edge_lost(at(100));
+        rounds.edge_lost(at(130));
+        assert_eq!(rounds.due(), at(180));
+        rounds.begin(at(180));
+        assert_eq!(rounds.due(), at(210));
+        rounds.begin(at(210));
+        assert_eq!(rounds.due(), at(210) + EVERY);
+    }
 
     /// The seconds of a minute with a round: those that follow a loss, and the others.
     fn rounds_of(is_remote: bool, doubts: &[u64], changes: &[u64]) -> (Vec<u64>, Vec<u64>) {
