@@ -378,10 +378,9 @@ impl LimitSet {
         self.buckets.iter().any(|bucket| bucket.limit.is_postpaid_budget() && !bucket.limit.shadow)
     }
 
-    /// Whether one of those is the API key's own, for all its users together.
-    pub fn has_budget_of_key(&self) -> bool {
-        let is_of_key = |limit: &Limit| limit.scope == Scope::Key && !limit.per_user;
-        self.buckets.iter().any(|bucket| bucket.limit.is_postpaid_budget() && !bucket.limit.shadow && is_of_key(&bucket.limit))
+    /// Whether one of those counts all users together.
+    pub fn has_common_budget(&self) -> bool {
+        self.buckets.iter().any(|bucket| bucket.limit.is_postpaid_budget() && !bucket.limit.shadow && !bucket.limit.per_user)
     }
 
     /// The prepaid credits among these limits.

@@ -444,7 +444,7 @@ impl Principal {
     /// The account of one of the key's end users: the same, with counters of their own for limits per user.
     pub(crate) fn account_of_user(&self, owners: &Arc<Owners>, user: &str) -> Result<Account, AuthFailure> {
         let mut account = Account::of(&Own { user: Some(user), ..self.own() }, owners).map_err(|_| AuthFailure::Ownerless)?;
-        if account.limits.as_ref().is_some_and(|limits| limits.has_budget_of_key()) {
+        if account.limits.as_ref().is_some_and(|limits| limits.has_common_budget()) {
             account.earned_by_key.clone_from(&self.resolve(owners).earned);
         }
         Ok(account)

@@ -52,7 +52,7 @@ class Company:
             },
             "organisations": {"acme": {}},
             "workspaces": {team: {"organisation": "acme", "limits": [limit]} for team, limit in self.limits.items()}
-            | {"team": {"organisation": "acme", "limits": [{"spend_per_week": 20}]}},
+            | {"team": {"organisation": "acme", "limits": [{"spend_per_week": 5}]}},
             "issuers": {"company": {"issuer": url, "jwks": f"{url}/keys", "audiences": ["tidegate"], "mappings": mappings}},
         }
 
@@ -184,17 +184,17 @@ def test_short_responses_do_not_let_a_burst_of_long_ones_in(company):
     assert 0.99 * person.budget <= person.billed() <= person.budget + 8 * 0.19
 
 
-def test_budgets_per_user_leave_the_bound_of_their_key(company):
-    limits = [company.daily | {"spend_per_day": 1}, {"spend_per_week": 5}]
-    key = company.key({"limits": limits, "rules": {"trust_user": True}})
+@pytest.mark.parametrize("own, team", [([{"spend_per_week": 5}], []), ([], ["--workspace", "team"])], ids=["key", "team"])
+def test_budgets_per_user_leave_the_bound_of_a_common_budget(company, own, team):
+    limits = [company.daily | {"spend_per_day": 1}, *own]
+    key = company.key({"limits": limits, "rules": {"trust_user": True}}, *team)
     # Without a budget, an agent accepts any 402.
     people = [company.customer(key, 0, fields={"user": f"user-{number}"}) for number in range(100)]
     statuses = burst([Agent(person, GPT, 100) for person in people], itertools.repeat(6_000))
     assert set(statuses) == {200, 402}
     assert 0.99 * 5 <= sum(person.billed() for person in people) <= 5 + 8 * 0.19
 
-    # Like people who sign in, they do not wait for the budget of a team.
-    key = company.key({"limits": [limits[0]], "rules": {"trust_user": True}}, "--workspace", "team")
+    key = company.key({"limits": [limits[0], {"spend_per_week": 1_000}], "rules": {"trust_user": True}})
     assert at_once([Agent(company.customer(key, fields={"user": f"user-{number}"}), GPT, 100) for number in range(40)], ["eu-1"]) == {
         200: 40
     }

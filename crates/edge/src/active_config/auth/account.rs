@@ -77,7 +77,7 @@ pub(crate) struct Account {
     pub(crate) limits: Option<Arc<LimitSet>>,
     /// `None` without a postpaid budget.
     pub(crate) earned: Option<Arc<Earned>>,
-    /// For an end user whose API key has a postpaid budget of its own: that of the key.
+    /// For an end user who shares a postpaid budget with others: that of their API key.
     pub(crate) earned_by_key: Option<Arc<Earned>>,
     /// Credits that its organisation has purchased, micro-dollars; `None` when nothing is prepaid.
     pub(crate) credits: Option<u64>,
