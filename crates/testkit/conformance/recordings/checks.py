@@ -143,7 +143,8 @@ def billing(one: Exchange, is_listed: bool, record: Object) -> Iterator[Result]:
     elif (
         is_listed and one.vendor != "openrouter" and not one.model.endswith("-latest") and (listed := listed_cost(one, record)) is not None
     ):
-        # genai-prices sees only the totals of `usage`: not the searches of most vendors, nor additional model calls.
+        # genai-prices sees only the totals of `usage`: not the searches of most vendors, containers, or additional model calls.
+        cost -= sum(item["amount"] for item in items if item["unit"] in ("code_execution_flat", "container_gigabytes"))
         cost -= sum(item["amount"] for item in items if item["source"] or ("search" in item["unit"] and one.api != "messages"))
         is_equal = abs(cost - listed) <= listed / 100 + 1e-9
         charged = {item["unit"]: item["amount"] for item in items}
