@@ -266,7 +266,7 @@ async fn a_budget_is_still_reported_after_its_key_has_moved_to_another_organizat
             let mut reporter = ShareReporter::new(Arc::clone(&shares), true, 1);
             assert_eq!(reporter.reports(&*bench.gate).await.len(), 1);
 
-            drop(bench.gate.reserve(&bench.request(&present, usage(300))).await);
+            drop(bench.gate.reserve_now(&bench.request(&present, usage(300))));
             pause(1_100).await;
             let reports = reporter.reports(&*bench.gate).await;
             assert_eq!(reports.iter().map(|(_, report)| report.demand).collect::<Vec<_>>(), [300], "{former_wakes_last}");
