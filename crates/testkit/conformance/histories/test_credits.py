@@ -36,7 +36,17 @@ class Reseller:
         self.pay(name, dollars, "first")
         output = self.regions.change("keys", "create", "--name", name, "--organisation", name)
         # Without a budget, an agent accepts any 402. The tests check the balance.
-        return Person(self.vendor, self.regions, name, re.search(r"tg_live_\w{40,}", output)[0], 0)
+        person = Person(self.vendor, self.regions, name, re.search(r"tg_live_\w{40,}", output)[0], 0)
+        self.await_edges(person, is_prepaid=True)
+        return person
+
+    def await_edges(self, person, is_prepaid):
+        """An entry makes no revision, which is all that `change` waits for."""
+
+        def has_credits(edge):
+            return self.regions.json(edge, "/v1/credits", person.key)["data"]["total_credits"] > 0
+
+        wait_until("terms", lambda: [edge for edge in EDGES if has_credits(edge) != is_prepaid], 90)
 
     def pay(self, name, dollars, payment):
         return self.regions.change("credits", "add", name, str(dollars), "--id", payment)
@@ -115,7 +125,6 @@ def test_each_region_serves_an_idle_customer_without_the_leader(reseller):
     assert Agent(person).ask("eu-1") == 200
 
     def has_part(edge):
-        # An edge may have the key a moment before the top-up, and lists no limit then.
         return any(limit["share"] for limit in reseller.regions.json(f"{edge} operations", shares)["limits"])
 
     wait_until("parts", lambda: [edge for edge in ("eu-1", "us-1") if not has_part(edge)])
@@ -144,30 +153,22 @@ def test_credits_pay_only_for_the_time_in_which_a_customer_is_prepaid(reseller):
             [0, balance, invoiced], abs=1e-5
         )
 
-    def await_edges(is_prepaid):
-        """An entry makes no revision, which is all that `change` waits for."""
-
-        def has_credits(edge):
-            return regions.json(edge, "/v1/credits", person.key)["data"]["total_credits"] > 0
-
-        wait_until("terms", lambda: [edge for edge in EDGES if has_credits(edge) != is_prepaid], 90)
-
     invoiced = work(30)
     assert invoiced > 1
     reseller.pay(name, 1, "first")
-    await_edges(is_prepaid=True)
+    reseller.await_edges(person, is_prepaid=True)
     balance = 1 - work(3)
     assert_statement(balance, invoiced)
 
     regions.change("credits", "end", name, "--id", "contract")
     reseller.pay(name, -0.1, "refund")
-    await_edges(is_prepaid=False)
+    reseller.await_edges(person, is_prepaid=False)
     balance -= 0.1
     invoiced += work(30)
     assert_statement(balance, invoiced)
 
     reseller.pay(name, 0.5, "second")
-    await_edges(is_prepaid=True)
+    reseller.await_edges(person, is_prepaid=True)
     balance += 0.5 - work(3)
     assert_statement(balance, invoiced)
     before = person.billed()
