@@ -217,6 +217,8 @@ async fn a_disk_that_turns_read_only_keeps_nobody_waiting_and_is_used_again_when
     for _ in 0..10 {
         ids.push(first.post(CHAT, &chat("m", "hello")).await.json()["id"].as_str().expect("an id").to_owned());
     }
+    // The journal has a request's ID from its beginning on.
+    first.until_metric("tidegate_ledger_records_total", &[], |records| records == 10.0).await;
     let is_written = || {
         let journal = std::fs::read(disk.path().join("ledger/journal-0000000001.tgj")).expect("the journal");
         let journal = String::from_utf8_lossy(&journal);
