@@ -38,6 +38,8 @@ struct Window {
     ended_since: Option<Instant>,
     /// All places were taken, and the estimates have not proven right since.
     is_burst: bool,
+    /// The micro-dollars by which requests of that burst have exceeded their estimates, and until when their like may run at other edges.
+    overrun: Option<(u64, Instant)>,
 }
 
 /// Sums of requests that have run on their likely cost, in micro-dollars.
@@ -52,6 +54,7 @@ pub(crate) struct Running {
     of: Arc<Earned>,
     is_on_estimate: bool,
     round: u32,
+    began: Instant,
     /// It reserves its likely cost times this.
     pub(crate) factor: f32,
     /// In micro-dollars.
@@ -82,7 +85,7 @@ impl Earned {
         Some(self.begin(&mut window, true))
     }
 
-    /// Starts a request that reserves its worst case. Also returns how many run with it, and what [`Waiting::uncounted_if_room`] does.
+    /// Starts a request that reserves its worst case. Also returns how many run with it, and what they hide from the budgets.
     pub(crate) fn on_worst_case(self: &Arc<Self>) -> (Running, u32, u64) {
         let mut window = self.window.lock();
         (self.begin(&mut window, false), window.running, window.uncounted(Instant::now()))
@@ -101,7 +104,7 @@ impl Earned {
             window.is_burst |= !window.has_room();
         }
         let round = window.rounds.begin(window.running);
-        Running { of: Arc::clone(self), is_on_estimate, round, factor, likely_cost: 0, cost: None }
+        Running { of: Arc::clone(self), is_on_estimate, round, began: Instant::now(), factor, likely_cost: 0, cost: None }
     }
 }
 
@@ -111,10 +114,16 @@ impl<'a> Waiting<'a> {
         self.0.line.lock().await
     }
 
-    /// If the first in the line may start on its likely cost: the micro-dollars that other requests have probably cost, and that no budget counts yet.
-    pub(crate) fn uncounted_if_room(&self) -> Option<u64> {
+    /// If the first in the line may start on its likely cost: the micro-dollars that its burst has probably cost at so many `edges`, and that no
+    /// budget counts yet.
+    pub(crate) fn uncounted_if_room(&self, edges: u64) -> Option<u64> {
         let mut window = self.0.window.lock();
-        window.has_room().then(|| window.uncounted(Instant::now()))
+        window.has_room().then(|| window.uncounted_at(edges, Instant::now()))
+    }
+
+    /// No request of the burst runs at any edge.
+    pub(crate) fn others_have_ended(&self) {
+        self.0.window.lock().overrun = None;
     }
 
     /// Starts the first in the line on its likely cost.
@@ -164,7 +173,9 @@ impl Drop for Running {
             window.on_estimate -= 1;
             window.reserved -= self.likely_cost;
             if let Some(cost) = self.cost.filter(|_| window.is_burst) {
-                window.note_ended(Ended { reserved: self.likely_cost, cost }, Instant::now());
+                let (ended, now) = (Ended { reserved: self.likely_cost, cost }, Instant::now());
+                window.note_ended(ended, now);
+                window.note_overrun(ended, now - self.began, now);
             }
         }
         window.rounds.end(self.round, self.likely_cost, self.cost);
@@ -191,6 +202,26 @@ impl Window {
         let Ended { reserved, cost } = self.lately(now);
         let of_running = self.rounds.highest_cost().saturating_mul(self.on_estimate.into()).saturating_sub(self.reserved);
         of_running.saturating_add(cost.saturating_sub(reserved))
+    }
+
+    /// An edge learns of a wrong estimate only when one of its own requests ends. Until then, the others leave room for it.
+    fn uncounted_at(&mut self, edges: u64, now: Instant) -> u64 {
+        let of_others = if edges > 1 { self.overrun_at(now).0 } else { 0 };
+        edges.saturating_mul(self.uncounted(now).max(of_others))
+    }
+
+    fn overrun_at(&self, now: Instant) -> (u64, Instant) {
+        self.overrun.filter(|(_, until)| now < *until).unwrap_or((0, now))
+    }
+
+    /// Requests at other edges may take twice as long as this one.
+    fn note_overrun(&mut self, one: Ended, took: Duration, now: Instant) {
+        if one.cost / 2 > one.reserved {
+            let (sum, until) = self.overrun_at(now);
+            let more = one.cost - one.reserved;
+            let most = sum.max(more.saturating_mul(ALWAYS.into()));
+            self.overrun = Some((sum.saturating_add(more).min(most), until.max(now + took + SETTLED_WITHIN)));
+        }
     }
 
     fn lately(&mut self, now: Instant) -> Ended {
@@ -226,7 +257,7 @@ mod tests {
     /// As many as may start on a likely cost of 100.
     fn fill(earned: &Arc<Earned>) -> Vec<Running> {
         let waiting = earned.wait();
-        let mut all: Vec<Running> = std::iter::from_fn(|| waiting.uncounted_if_room().map(|_| waiting.on_estimate())).collect();
+        let mut all: Vec<Running> = std::iter::from_fn(|| waiting.uncounted_if_room(1).map(|_| waiting.on_estimate())).collect();
         for running in &mut all {
             running.reserved(100);
         }
@@ -285,6 +316,18 @@ mod tests {
     }
 
     #[test]
+    fn room_is_left_for_other_edges_while_their_part_of_a_burst_may_run() {
+        let now = Instant::now();
+        for (cost, edges, seconds, uncounted) in [(1_000, 3, 60, 3 * 8 * 900), (1_000, 3, 64, 0), (1_000, 1, 10, 0), (200, 3, 10, 0)] {
+            let mut window = Window::default();
+            for _ in 0..20 {
+                window.note_overrun(Ended { reserved: 100, cost }, Duration::from_secs(60), now);
+            }
+            assert_eq!(window.uncounted_at(edges, now + Duration::from_secs(seconds)), uncounted, "{cost}, {edges}, {seconds}");
+        }
+    }
+
+    #[test]
     fn only_a_burst_that_has_cost_too_much_makes_the_next_request_take_its_turn() {
         for (at_once, used, starts) in [(8, 1_000, false), (8, 150, true), (7, 1_000, true)] {
             let earned = Arc::<Earned>::default();
@@ -311,7 +354,7 @@ mod tests {
         let earned = Arc::<Earned>::default();
         let waiting = earned.wait();
         assert!(earned.on_estimate().is_none());
-        assert_eq!(waiting.uncounted_if_room(), Some(0));
+        assert_eq!(waiting.uncounted_if_room(1), Some(0));
         drop(waiting);
         assert!(earned.on_estimate().is_some());
     }

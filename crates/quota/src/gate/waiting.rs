@@ -46,6 +46,14 @@ impl Gate {
         self.next(request, rejection) != Next::Reject || lacks_totals(request, rejection)
     }
 
+    /// Whether no request runs on the budget that has rejected one, in any region.
+    pub fn is_at_rest(&self, rejection: &Rejection) -> bool {
+        let Some(bucket) = rejection.bucket.as_ref().filter(|_| rejection.mode != Mode::Local && rejection.running == 0) else {
+            return false;
+        };
+        bucket.share().is_none_or(|share| share.running_elsewhere(&bucket.limit, bucket.period_start(self.now())) == 0)
+    }
+
     fn next(&self, request: &ReserveRequest<'_>, rejection: &Rejection) -> Next {
         if rejection.mode == Mode::Local {
             return self.next_without_store(request, rejection);

@@ -238,6 +238,11 @@ impl Share {
         self.leader.totals.read().get(name)
     }
 
+    /// What running requests of other cells hold of a postpaid budget, as far as that is known.
+    pub(crate) fn running_elsewhere(&self, limit: &Limit, period_start: Micros) -> u64 {
+        self.total(limit, period_start).map_or(0, |(total, _)| total.elsewhere.running)
+    }
+
     /// A new leader knows only what was agreed on. This has it told what the last one knew, also of cells that were lost with it.
     pub(super) fn remind_leader(self: &Arc<Self>) {
         let Some((period_start, name)) = self.dated_name.lock().clone() else { return };

@@ -43,12 +43,15 @@ impl Quotas {
         let waiting = earned.wait();
         let Ok(_first) = timeout_at(deadline, waiting.first()).await else { return decided };
         while !self.gate.ends_waits() {
-            decided = match waiting.uncounted_if_room() {
+            decided = match waiting.uncounted_if_room(turn.edges()) {
                 Some(uncounted) => turn.on_estimate(&waiting, uncounted).await,
                 None => turn.on_worst_case().await,
             };
             if !waits(&decided) || Instant::now() >= deadline {
                 break;
+            }
+            if decided.as_ref().is_err_and(|no| self.gate.is_at_rest(&no.rejection)) {
+                waiting.others_have_ended();
             }
             // Requests of other clients and edges may make room too.
             let _ = timeout_at(deadline.min(Instant::now() + ASK_AGAIN), waiting.one_ended()).await;
@@ -60,7 +63,7 @@ impl Quotas {
 impl Turn<'_> {
     /// Leaves room for what is `uncounted`.
     async fn on_estimate(&self, waiting: &Waiting<'_>, uncounted: u64) -> Decided {
-        let basis = if uncounted == 0 { Basis::Likely } else { Basis::LikelyBeside { margin: self.edges().saturating_mul(uncounted) } };
+        let basis = if uncounted == 0 { Basis::Likely } else { Basis::LikelyBeside { margin: uncounted } };
         let (held, estimate) = self.reserve(waiting.factor(), |_| basis).await?;
         Ok(held.earning(waiting.on_estimate(), &estimate))
     }
