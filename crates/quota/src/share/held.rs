@@ -142,6 +142,12 @@ impl Share {
         let before = self.whole();
         *self.alone.lock() = alone;
         if self.whole() != before {
+            // The leader may not have known the limit as it was, such as credits that had ended.
+            let mut response = self.response.lock();
+            if self.kind() == Shared::Budget && response.is_provisional {
+                *response = Response::default();
+            }
+            drop(response);
             self.review();
         }
     }

@@ -133,8 +133,15 @@ impl ShareTable {
         let mut response = Assign::default();
         for wire in reports.reports.iter().take(MOST_REPORTS) {
             let name = wire.limit.as_ref().and_then(|limit| limit_name(limit).ok());
-            let known = name.and_then(|name| Some((self.current_limit(state, &name, wire.whole, unix_us)?, name)));
-            let Some((limit, name)) = known else {
+            let Some(name) = name else {
+                response.unknown.push(wire.id);
+                continue;
+            };
+            let Some(limit) = self.current_limit(state, &name, wire.whole, unix_us) else {
+                // Credits that begin again must be divided by what was spent meanwhile.
+                if name.is_of(&Limit::credits(0)) {
+                    self.budgets.remove(&*name.to_string());
+                }
                 response.unknown.push(wire.id);
                 continue;
             };

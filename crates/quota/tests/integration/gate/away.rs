@@ -274,3 +274,31 @@ async fn a_budget_is_still_reported_after_its_key_has_moved_to_another_organizat
         .await;
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn credits_that_begin_again_wait_for_the_leader_that_did_not_know_them() {
+    use tidegate_quota::{ShareReporter, Shares, monotonic};
+    for (amount, waits) in [(1_000_000, false), (2_000_000, true)] {
+        bench(async |bench| {
+            let shares = Arc::new(Shares::default());
+            shares.configure("eu", &["eu".into(), "us".into()]);
+            shares.leader().heard(monotonic());
+            let credits = |amount| {
+                let subject = Subject { organisation: "acme".into(), workspace: None, key: "k".into() };
+                Arc::new(LimitSet::compile(subject, &[Limit::credits(amount)], StoreDown::Local).unwrap().with_shares(&shares))
+            };
+            let _ended = credits(1_000_000);
+            bench.remote.restore("acme", &[]).await.unwrap();
+            shares.all().iter().for_each(tidegate_quota::Share::request_report);
+            let mut reporter = ShareReporter::new(Arc::clone(&shares), true, 1);
+            let report = reporter.reports(&*bench.gate).await[0].1.id;
+            reporter.take_unknown(report, monotonic());
+
+            let limits = credits(amount);
+            let began = Instant::now();
+            let Decision::Rejected(rejection) = bench.gate.reserve(&bench.request(&limits, usage(300))).await else { panic!("no part") };
+            assert_eq!((rejection.kind.status(), began.elapsed() > Duration::from_secs(1)), (503, waits), "{amount}");
+        })
+        .await;
+    }
+}
