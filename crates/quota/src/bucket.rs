@@ -119,11 +119,9 @@ impl Bucket {
             }
             Some(share) => share.allowance(&self.limit, self.period_start(now), policy),
         };
-        match self.limit.already_spent {
-            Some((spent, until)) if now < until => {
-                Allowance::beside(&self.limit, allowance.elsewhere.saturating_add(spent), allowance.floor)
-            }
-            _ => allowance,
+        match self.limit.already_spent_at(now) {
+            0 => allowance,
+            spent => Allowance::beside(&self.limit, allowance.elsewhere.saturating_add(spent), allowance.floor),
         }
     }
 

@@ -100,6 +100,12 @@ impl Limit {
         }
     }
 
+    /// The micro-dollars of [`Limit::already_spent`] that count at `now`.
+    #[inline]
+    pub fn already_spent_at(&self, now: Micros) -> u64 {
+        self.already_spent.filter(|(_, until)| now < *until).map_or(0, |(spent, _)| spent)
+    }
+
     /// Whether it counts money that is paid afterwards.
     pub fn is_postpaid_budget(&self) -> bool {
         self.dimension.is_spend() && self.funding == Funding::Postpaid

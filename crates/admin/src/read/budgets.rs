@@ -135,6 +135,9 @@ pub struct Budget {
     pub edge: Option<String>,
     /// What is spent or reserved in the current period.
     pub used_micro_usd: u64,
+    /// What counts of the limit's `already_spent`, beside `used_micro_usd`. It counts once for all regions that share the amount.
+    #[serde(default)]
+    pub already_spent_micro_usd: u64,
     /// Whether it has rejected the last request, and still has no room for it.
     #[serde(default)]
     pub rejecting: bool,

@@ -224,7 +224,9 @@ pub(super) fn combined(budgets: Vec<Budget>) -> Vec<Budget> {
         places.truncate(if used_micro_usd == 0 { 1 } else { usize::MAX });
         places
     };
-    limits.into_iter().flat_map(rows).collect()
+    let whole =
+        |row: Budget| Budget { used_micro_usd: row.used_micro_usd + row.already_spent_micro_usd, already_spent_micro_usd: 0, ..row };
+    limits.into_iter().flat_map(rows).map(whole).collect()
 }
 
 /// Over the last 7 days, of the owners of those limits that are totals.
@@ -304,6 +306,14 @@ mod tests {
         assert_eq!(in_regions(true, [0, 30, 40]), [70]);
         assert_eq!(in_regions(false, [0, 30, 40]), [30, 40]);
         assert_eq!(in_regions(false, [0, 0, 0]), [0]);
+
+        let moved = |region: &str| Budget {
+            global: true,
+            region: region.into(),
+            already_spent_micro_usd: 50,
+            ..budget(Owner::Key("k".into()), 100, 5)
+        };
+        assert_eq!(combined(vec![moved("eu"), moved("us")])[0].used_micro_usd, 60);
     }
 
     #[test]

@@ -63,6 +63,7 @@ pub(crate) fn budget(owner: Owner, amount_micro_usd: u64, used_micro_usd: u64) -
         region: "eu".into(),
         edge: None,
         used_micro_usd,
+        already_spent_micro_usd: 0,
         since_ms: Some(0),
         resets_ms: Some(86_400_000),
     }

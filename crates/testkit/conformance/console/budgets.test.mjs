@@ -153,3 +153,27 @@ test("a first top-up lists the customer", async () => {
   command("credits", "add", "customer", "5", "--id", "payment-1");
   assert.deepEqual(await prepaid(), ["customer"]);
 });
+
+test("a known payment ID adds nothing, and a refund beyond the balance says so", async () => {
+  const add = async (amount, id) => {
+    await page.goto(url("/credits?organisation=customer"));
+    await page.getByLabel("US dollars").fill(amount);
+    await page.getByLabel("ID of the payment").fill(id);
+    await page.getByLabel("Reason").fill("a test");
+    await page.getByRole("button", { name: "Add entry" }).click();
+  };
+  await add("5", "payment-1");
+  assert.match(await page.getByRole("alert").innerText(), /has its entry already/);
+  await add("-6", "refund-1");
+  assert.match(await page.getByRole("alert").innerText(), /The balance is 5/);
+  await add("-2", "refund-1");
+  await page.getByRole("cell", { name: "refund-1" }).waitFor();
+  if (process.env.SCREENSHOTS) await page.screenshot({ path: `${process.env.SCREENSHOTS}/credits.png`, fullPage: true });
+});
+
+test("what a key has spent at another gateway is part of its budget", async () => {
+  const limit = { spend_total: 10, already_spent: 7, already_spent_until: "2999-01-01" };
+  command("keys", "create", "--name", "moved", "--organisation", "acme", "--policy", sandbox.write("moved.json", { limits: [limit] }));
+  const used = async () => (await json(page, url("/budgets"))).find((row) => row.name === "moved")?.used_micro_usd;
+  await waitFor("the earlier spend", async () => (await used()) === 7_000_000);
+});

@@ -145,7 +145,13 @@ impl<'a> Estimate<'a> {
                 counters: Vec::new(),
             };
             if !entry.is_per_user() {
-                entry.counters = vec![Counter::new(None, limit.amount)];
+                let mut counter = Counter::new(None, limit.amount);
+                if let spent @ 1.. = limit.already_spent_at(self.cx.now_ms * 1_000)
+                    && limit.global
+                {
+                    counter.add(None, super::usd(spent));
+                }
+                entry.counters = vec![counter];
             }
             self.entries.push(entry);
         }

@@ -259,6 +259,7 @@ fn budget(shared: &Shared, owner: Owner, counted: &Remaining, now_us: u64) -> Bu
         region: shared.region.to_string(),
         edge: shared.config.control.as_ref().filter(|_| !shared.config.quota.is_shared()).map(|link| link.edge.clone()),
         used_micro_usd: counted.used,
+        already_spent_micro_usd: limit.already_spent_at(now_us),
         rejecting: counted.is_rejecting,
         since_ms: period.map(|period| period.start / 1_000),
         resets_ms: period.map(|period| period.end / 1_000),
