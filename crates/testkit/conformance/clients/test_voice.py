@@ -317,6 +317,18 @@ def test_agent_frameworks_work_by_default_with_the_manuals_example(own, vendors)
             assert until_event(connection, "session.updated")["session"]["audio"]["input"]["transcription"]["model"] == name
 
 
+def test_audio_without_a_price_costs_the_usual_multiple_of_text(start, vendors):
+    prices = {name: price for name, price in PRICES.items() if name != "audio"} | {
+        "units": {"cache_read_audio_tokens": RATES["cached_audio"]}
+    }
+    endpoint = {"model": "voice/unpriced", "provider": "o0", "context_length": 32_000, "prices": prices}
+    gateway = start(models={"voice/unpriced": {"output_modalities": ["realtime"]}}, endpoints=[endpoint])
+    with realtime(gateway, "voice/unpriced") as connection:
+        connection.send(json.dumps({"type": "input_audio_buffer.append", "audio": SECOND_OF_AUDIO}))
+        until_event(connection, "response.done")
+    ledger_equals(gateway, vendors[0].invoice)
+
+
 def test_audio_without_a_price_is_refused_if_the_gateway_says_so(start, vendors):
     text_only = {"model": "voice/unpriced", "provider": "o0", "context_length": 1_000, "prices": {"prompt": 1, "completion": 1}}
     gateway = start(

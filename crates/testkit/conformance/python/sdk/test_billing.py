@@ -333,3 +333,18 @@ def test_an_own_endpoint_inherits_the_cache_prices_of_its_upstream_model(upstrea
     with scripted(config) as gateway:
         cached = message(input_tokens=0, cache_read_input_tokens=100_000)
         assert ask(gateway, MESSAGES, "house/own", {}, cached).json()["usage"]["cost"] == cost
+
+
+@pytest.mark.parametrize(("details", "cost"), [({"cache_type": "ephemeral"}, 0.001), ({}, 0.002)])
+def test_alibabas_explicit_cache_without_a_price_costs_its_usual_percentage(details, cost):
+    def config(url):
+        prices = {"prompt": 10, "cache_read": 2, "completion": 0}
+        return {
+            "providers": {"alibaba": {"base_url": f"{url}/v1", "credentials": ["none"]}},
+            "models": {"house/own": {}},
+            "endpoints": [{"provider": "alibaba", "model": "house/own", "context_length": 8192, "prices": prices}],
+        }
+
+    with scripted(config) as gateway:
+        usage = {"prompt_tokens": 1000, "prompt_tokens_details": {"cached_tokens": 1000, **details}}
+        assert ask(gateway, CHAT, "house/own", {}, chat(usage=usage)).json()["usage"]["cost"] == cost
