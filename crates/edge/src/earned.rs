@@ -3,6 +3,7 @@
 //! That cost is a guess from earlier responses, and a burst can prove it wrong many times over before the first one ends. So a client earns it: a few
 //! requests always run on it, and more do once others have ended near their estimates. The others reserve their worst case, or wait here.
 
+mod clients;
 mod rounds;
 
 use std::sync::Arc;
@@ -12,6 +13,7 @@ use parking_lot::Mutex;
 use tidegate_quota::Usage;
 use tokio::sync::{MutexGuard, Notify};
 
+pub(crate) use self::clients::Clients;
 use self::rounds::Rounds;
 
 /// The running and waiting requests of a client that has a postpaid budget.

@@ -426,16 +426,10 @@ impl Principal {
             return Arc::clone(known);
         }
         let own = self.own();
-        let mut account = Account::of(&own, owners).unwrap_or_else(|error| {
+        let account = Account::of(&own, owners).unwrap_or_else(|error| {
             let alone = Account::of(&Own { membership: &Membership::default(), ..own }, owners).unwrap_or_else(|_| Account::none(owners));
             alone.rejected(AuthFailure::Ownerless, error)
         });
-        // Its requests go on running through a change of the configuration.
-        if let Some(earned) = &mut account.earned
-            && let Some(earlier) = self.account.load().as_ref().and_then(|earlier| earlier.earned.as_ref())
-        {
-            *earned = Arc::clone(earlier);
-        }
         let account = Arc::new(account);
         self.account.store(Some(Arc::clone(&account)));
         account

@@ -177,6 +177,20 @@ def burst(agents, outputs, edges=("eu-1",)):
         return Counter(run.result() for run in runs)
 
 
+def test_a_change_of_a_person_gives_their_burst_no_further_places(company):
+    person = company.person("regional-1")
+    agents = [Agent(person, GPT, 100) for _ in range(16)]
+    with ThreadPoolExecutor(len(agents)) as pool:
+        runs = [pool.submit(agent.ask, "eu-1", 6_000, "text") for agent in agents[:8]]
+        wait_until("admission", lambda: not all(agent.turn and agent.turn.paused.is_set() for agent in agents[:8]))
+        company.grant(person, "regional-1", 0.25)
+        runs += [pool.submit(agent.ask, "eu-1", 6_000, "text") for agent in agents[8:]]
+        wait_until("arrival", lambda: company.regions.metric("eu-1", "tidegate_edge_requests_active") < len(agents))
+        for agent in agents:
+            agent.turn.released.set()
+        assert Counter(run.result() for run in runs) == {200: 8, 402: 8}
+
+
 def test_short_responses_do_not_let_a_burst_of_long_ones_in(company):
     person = company.person("regional-5")
     statuses = burst([Agent(person, GPT, 100) for _ in range(250)], itertools.cycle([100, 100, 100, 100, 6_000]))

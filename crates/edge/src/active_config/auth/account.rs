@@ -19,7 +19,7 @@ use crate::active_config::hash;
 use crate::active_config::known_names::KnownNames;
 use crate::active_config::rules::{ActiveRules, RuleCompiler};
 use crate::config::{ClaimMapping, IssuerConfig, KeyConfig, KeyPolicy, MeshConfig, OrganisationConfig, Rules, WorkspaceConfig};
-use crate::earned::Earned;
+use crate::earned::{Clients, Earned};
 
 /// The organisations and workspaces of one configuration.
 #[derive(Debug, Default)]
@@ -28,8 +28,9 @@ pub(crate) struct Owners {
     workspaces: HashMap<String, WorkspaceConfig>,
     /// Their mappings apply to personal keys too.
     issuers: Vec<IssuerConfig>,
-    /// This edge's shares; they stay the same over all of its configurations.
+    /// This edge's shares; they stay the same over all of its configurations, as do its clients.
     shares: Arc<Shares>,
+    clients: Arc<Clients>,
     /// Names of counters that many keys have in common.
     names: CommonNames,
     rules: RuleCompiler,
@@ -207,9 +208,9 @@ impl Owners {
         is_rest_same.then(|| self.workspaces.keys().filter(|name| !earlier.workspaces.contains_key(*name)).map(String::as_str).collect())
     }
 
-    /// Counts global limits against the `shares` that an earlier configuration has.
-    pub(crate) fn with_shares(self, shares: &Arc<Shares>) -> Self {
-        Self { shares: Arc::clone(shares), ..self }
+    /// Takes over the shares and the clients of an `earlier` configuration.
+    pub(crate) fn after(self, earlier: &Self) -> Self {
+        Self { shares: Arc::clone(&earlier.shares), clients: Arc::clone(&earlier.clients), ..self }
     }
 
     /// This edge's shares.
@@ -337,7 +338,7 @@ impl Account {
                 mapped.map(|policy| &policy.rules),
                 Some(&own.policy.own.rules),
             ])?,
-            earned: limits.as_ref().is_some_and(|limits| limits.has_postpaid_budget()).then(Arc::default),
+            earned: limits.as_ref().is_some_and(|limits| limits.has_postpaid_budget()).then(|| owners.clients.earned(own.key, own.user)),
             earned_by_key: None,
             limits,
             rejection: None,

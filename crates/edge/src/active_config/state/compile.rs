@@ -160,7 +160,7 @@ impl Compiled {
 fn owners_of(config: &MeshConfig, declared_models: usize, previous: Option<&RoutingState>) -> Result<Arc<Owners>, Vec<StateProblem>> {
     let owners = Owners::of_config(config, declared_models);
     let owners = match previous {
-        Some(previous) => owners.with_shares(previous.owners.shares()),
+        Some(previous) => owners.after(&previous.owners),
         None => owners,
     };
     let owners = match previous {
