@@ -89,13 +89,22 @@ impl Operation {
             "description": self.description,
             "parameters": parameters,
             "responses": responses,
-            "security": if self.key { json!([{ "bearer": [] }, { "header": [] }, { "googlesHeader": [] }]) } else { json!([{}, { "bearer": [] }]) },
+            "security": self.security(),
         });
         if let Some(request) = self.request {
             let kind = if request.ends_with("Form") { "multipart/form-data" } else { "application/json" };
             operation["requestBody"] = json!({ "required": true, "content": { kind: schema(request) } });
         }
         operation
+    }
+
+    /// On the paths of models, Google's header asks for Google's response.
+    fn security(&self) -> Value {
+        match (self.key, self.error) {
+            (false, _) => json!([{}, { "bearer": [] }]),
+            (true, "GoogleError") => json!([{ "bearer": [] }, { "header": [] }, { "googlesHeader": [] }]),
+            (true, _) => json!([{ "bearer": [] }, { "header": [] }]),
+        }
     }
 
     fn content(&self) -> Value {
