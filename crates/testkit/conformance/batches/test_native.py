@@ -88,8 +88,8 @@ def test_a_batch_fails_if_no_line_fits(start, vendor):
 
 
 def test_the_whole_cost_is_reserved_first(start, vendor):
-    # A line can cost $0.0001.
-    edge = start(NATIVE, {"limits": [{"spend_per_day": 0.001}]})
+    # A line can cost $0.000102, so nine take the whole budget.
+    edge = start(NATIVE, {"limits": [{"spend_per_day": 0.000918}]})
     vendor.ends_batches = False
     created = create(edge, map(line, range(9)))
     until(lambda: vendor.polls)

@@ -145,7 +145,7 @@ test("each common task is one form, which an error keeps", async () => {
   const model = { Provider: "house", "The provider's name": "m", "The name that clients": "house/chat", "Context length": "100000" };
   const prices = { "Input price": "0", "Output price": "100000" };
   await doTask("Add a model with its price", { ...model, ...prices }, { "Context length": "100k" }, /Context length.*whole number/);
-  const team = { "Name of the team": "engineering", "Budget of the team": "9.5", "Budget of each person": "2.5", "Owners may grant": "20" };
+  const team = { "Name of the team": "engineering", "Budget of the team": "9", "Budget of each person": "2", "Owners may grant": "20" };
   await doTask("Add a team with a budget", { ...team, Contact: emailOf("lea") }, { "Name of the team": "Sales" }, /sales/);
   const guardrail = { "Apply it to": "workspace:engineering", Guardrail: "no-cards", "Card numbers": true, "What happens": "block" };
   await doTask("Apply a guardrail", guardrail, { Guardrail: "no cards!" }, /name/);
@@ -225,8 +225,8 @@ test("an owner grants one person more, within the ceiling and the team's budget"
   await pages.lea.getByLabel("Last day").fill(day(1));
   await pages.lea.getByLabel(/^Reason/).fill("a migration");
   await click(pages.lea, "Grant");
-  await mayUse(keys.ann, 3.5);
-  await mayUse(keys.bob, 2.5);
+  await mayUse(keys.ann, 3);
+  await mayUse(keys.bob, 2);
   await screenshot(pages.lea, "person");
   assert.deepEqual([await status(keys.ann), await status(keys.ann)], [200, 402]);
   assert.match(await text("pat", "/changes?q=migration"), /lea@example.org.*Grant \$1 .*person ann@example.org/);
@@ -235,12 +235,12 @@ test("an owner grants one person more, within the ceiling and the team's budget"
   await waitFor("she is served again", async () => (await status(keys.ann)) === 200);
   const statuses = [];
   while (statuses.length < 4) statuses.push(await status(keys.ann));
-  assert.deepEqual(statuses, [200, 200, 200, 402], "the team has $9.50");
+  assert.deepEqual(statuses, [200, 200, 200, 402], "the team has $9");
 
   const soon = new Date(Date.now() + 5000).toISOString();
   command("people", "grant", emailOf("bob"), "--workspace", "engineering", "--amount", "1", "--until", soon);
-  await mayUse(keys.bob, 3.5);
-  await mayUse(keys.bob, 2.5);
+  await mayUse(keys.bob, 3);
+  await mayUse(keys.bob, 2);
 });
 
 test("no export is cut off", async () => {

@@ -123,7 +123,7 @@ before(async () => {
   identity = await startIdentityProvider(port("identity"), `${at("console")}/sign-in/callback`, options);
   provider = await listen(port("provider"), respond);
   const models = ["house/small", "house/large"];
-  const budget = { limits: [{ spend_per_day: 3.5 }] };
+  const budget = { limits: [{ spend_per_day: 3 }] };
   const mappings = [
     { claims: { groups: "team-interns" }, workspace: "eng", policy: { allowed_models: ["house/small"], ...budget } },
     { claims: { groups: "team-staff" }, workspace: "eng" },
@@ -162,13 +162,13 @@ test("keys and tokens share a budget and a list of models, and a revoked key's s
   await edge.stop();
   await startEdge();
   await becomes(tokenOf("ann"), 200);
-  assert.deepEqual([await remaining(tokenOf("ann")), await remaining(await ann.newKey())], [0.5, 0.5]);
+  assert.deepEqual([await remaining(tokenOf("ann")), await remaining(await ann.newKey())], [0, 0]);
 });
 
 test("they share it also if the mapping has no workspace", async () => {
   await waitFor("a token is served", async () => (await status(tokenOf("cat"))) === 200);
   const key = await (await signIn("cat")).newKey();
-  await waitFor("the key knows of it", async () => (await remaining(key)) === 2.5);
+  await waitFor("the key knows of it", async () => (await remaining(key)) === 2);
   assert.deepEqual(
     [await status(key), await status(tokenOf("cat")), await status(key), await status(tokenOf("cat"))],
     [200, 200, 402, 402],
