@@ -25,7 +25,8 @@ pub struct Error(io::Error);
 pub type Result<T> = std::result::Result<T, Error>;
 
 impl Database {
-    /// Opens or creates a file that only this user can read, and returns the connection of its writer. Commits are durable.
+    /// Opens or creates a file that only this user can read, and returns the connection of its writer. Commits are durable. No other process
+    /// can open it meanwhile.
     pub fn open(path: &Path) -> Result<(Self, Connection)> {
         if let Err(error) = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)
             && error.kind() != io::ErrorKind::AlreadyExists
@@ -100,10 +101,10 @@ impl Database {
         // A reader must not create a file that was deleted.
         let mut flags = OpenFlags::default();
         flags.set(OpenFlags::SQLITE_OPEN_CREATE, self.location.starts_with(IN_MEMORY));
-        let connection = Connection::open_with_flags(&self.location, flags)?;
+        let connection = Connection::open_with_flags_and_vfs(&self.location, flags, ONE_PROCESS)?;
         connection.busy_timeout(BUSY_TIMEOUT)?;
         connection.set_prepared_statement_cache_capacity(CACHED_STATEMENTS);
-        // The write-ahead log and its index stay, so that a start needs no room on the disk.
+        // The write-ahead log stays, so that a start needs no room on the disk.
         connection.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, true)?;
         // A container may have no writable directory for temporary files.
         connection.pragma_update(None, "temp_store", "MEMORY")?;
@@ -131,7 +132,7 @@ pub fn used_bytes(connection: &Connection) -> Result<u64> {
 
 /// Deletes a database that is not open.
 pub fn remove(path: &Path) -> io::Result<()> {
-    for file in [path.to_owned(), beside(path, WAL), beside(path, WAL_INDEX)] {
+    for file in [path.to_owned(), beside(path, WAL)] {
         match fs::remove_file(file) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             Ok(()) | Err(_) => {}
@@ -172,7 +173,8 @@ impl From<Error> for io::Error {
 
 const IN_MEMORY: &str = "file:";
 const WAL: &str = "-wal";
-const WAL_INDEX: &str = "-shm";
+/// Keeps the index of the write-ahead log in memory. As a file, it is cut and written anew at each start, which a full disk may not allow.
+const ONE_PROCESS: &str = "unix-excl";
 /// Twice the size at which SQLite moves the write-ahead log into the database.
 const WAL_BYTES: u64 = 8 << 20;
 /// The operating system caches the rest. Each reader has SQLite's default of 2 MB.
@@ -182,3 +184,19 @@ const CACHED_STATEMENTS: usize = 64;
 const BUSY_TIMEOUT: Duration = Duration::from_secs(30);
 /// Commits wait meanwhile.
 const PURGE_TIMEOUT: Duration = Duration::from_millis(200);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_writer_and_its_readers_need_no_file_but_the_database_and_its_log() {
+        let directory = tempfile::tempdir().unwrap();
+        let (database, writer) = Database::open(&directory.path().join("a.db")).unwrap();
+        writer.execute_batch("CREATE TABLE a (b); INSERT INTO a VALUES (7)").unwrap();
+        assert_eq!(database.read(|reader| Ok(reader.query_row("SELECT b FROM a", [], |row| row.get::<_, u8>(0))?)).unwrap(), 7);
+        let mut names: Vec<_> = fs::read_dir(directory.path()).unwrap().map(|file| file.unwrap().file_name()).collect();
+        names.sort();
+        assert_eq!(names, ["a.db", "a.db-wal"]);
+    }
+}
