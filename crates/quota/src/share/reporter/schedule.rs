@@ -137,7 +137,8 @@ impl Schedule {
 
 /// Several reports fit into a lease.
 const RATE_EVERY: Micros = 2_000_000;
-const BUDGET_EVERY: Micros = 1_000_000;
+/// Once a second, by the edge's tick. A full second would just miss that tick, and take a message of its own beside the heartbeat.
+const BUDGET_EVERY: Micros = 900_000;
 /// A request that waits is reported at once, but a limit is reported no more often than this.
 const URGENT_EVERY: Micros = 200_000;
 /// A limit that no request has asked for during this time is not in use.
