@@ -162,7 +162,8 @@ test("keys and tokens share a budget and a list of models, and a revoked key's s
   await edge.stop();
   await startEdge();
   await becomes(tokenOf("ann"), 200);
-  assert.deepEqual([await remaining(tokenOf("ann")), await remaining(await ann.newKey())], [0, 0]);
+  const used = async (key) => (await (await described(key)).json()).data.tidegate.limits[0].used;
+  assert.deepEqual([await used(tokenOf("ann")), await used(await ann.newKey())], [3, 3]);
 });
 
 test("they share it also if the mapping has no workspace", async () => {
