@@ -98,7 +98,7 @@ impl Operation {
         operation
     }
 
-    /// On the paths of models, Google's header asks for Google's response.
+    /// Google's header is named only for Google's operations: sent to `/models`, it changes the format of the response.
     fn security(&self) -> Value {
         match (self.key, self.error) {
             (false, _) => json!([{}, { "bearer": [] }]),
