@@ -115,7 +115,8 @@ impl Bucket {
         let allowance = match self.share() {
             None => {
                 let elsewhere = self.share.as_ref().map_or(0, |share| share.in_ledger(|| self.period_start(now)));
-                Allowance::beside(&self.limit, elsewhere, None)
+                // The counter of a budget that has become regional is raised to all that it counts.
+                Allowance::beside(&self.limit, if elsewhere > 0 && self.spans_regions() { elsewhere } else { 0 }, None)
             }
             Some(share) => share.allowance(&self.limit, self.period_start(now), policy),
         };
