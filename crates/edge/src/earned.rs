@@ -318,6 +318,18 @@ mod tests {
     }
 
     #[test]
+    fn a_few_short_responses_do_not_hide_a_long_one_and_many_do() {
+        for (short, highest) in [(10, 900..=1_000), (1_000, 100..=100)] {
+            let mut rounds = Rounds::default();
+            for cost in std::iter::once(1_000).chain(std::iter::repeat_n(100, short)) {
+                let round = rounds.begin(1);
+                rounds.end(round, 100, Some(cost));
+            }
+            assert!(highest.contains(&rounds.highest_cost()), "{short}: {}", rounds.highest_cost());
+        }
+    }
+
+    #[test]
     fn room_is_left_for_other_edges_while_their_part_of_a_burst_may_run() {
         let now = Instant::now();
         for (cost, edges, seconds, uncounted) in [(1_000, 3, 60, 3 * 8 * 900), (1_000, 3, 64, 0), (1_000, 1, 10, 0), (200, 3, 10, 0)] {

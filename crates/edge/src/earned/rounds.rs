@@ -13,7 +13,7 @@ pub(super) struct Rounds {
     pub(super) earned: u32,
     /// Long requests are most of those that run at any moment. This is the cost of those over their likely cost.
     pub(super) overrun: f32,
-    /// The highest cost of the last round that was judged.
+    /// The highest cost of the rounds that were judged. It fades with each request, as a round may be too small to have a long one.
     judged_highest: u64,
 }
 
@@ -58,7 +58,7 @@ impl Rounds {
         }
     }
 
-    /// Of one request in the last three rounds, in micro-dollars.
+    /// Of one recent request, in micro-dollars.
     pub(super) fn highest_cost(&self) -> u64 {
         self.judged_highest.max(self.closed.highest).max(self.open.highest)
     }
@@ -69,7 +69,11 @@ impl Rounds {
             let gain = round.ended as f32 * (2.0 - round.cost / round.likely).min(1.0);
             self.earned = (self.earned as f32 + gain).clamp(0.0, round.most_at_once as f32) as u32;
             self.overrun = round.weighted / round.cost;
-            self.judged_highest = round.highest;
+            let faded = self.judged_highest as f32 * 0.5_f32.powf(round.ended as f32 / HALF_LIFE);
+            self.judged_highest = round.highest.max(faded as u64);
         }
     }
 }
+
+/// In requests.
+const HALF_LIFE: f32 = 100.0;
