@@ -59,6 +59,12 @@ node_tool() {
     PATH="$root/bin:$PATH"
 }
 
+# node_packages FOLDER: installs its lock file, if that is newer than the packages.
+node_packages() {
+    local installed=$1/node_modules/.package-lock.json
+    [ ! "$1/package-lock.json" -nt "$installed" ] || { quietly "npm-ci-${1##*/}" npm --prefix "$1" ci && touch "$installed"; }
+}
+
 # sdk_clients: Node, the Python environment and the Node packages, from the lock files, once per lock.
 # Returns 1 with a sentence in `missing` when this machine cannot have them.
 sdk_clients() {
@@ -68,26 +74,22 @@ sdk_clients() {
         return 1
     }
     node_tool || return
-    lock=$(cat "$conformance/python/requirements.txt" "$conformance/node/package-lock.json" | cksum)
+    lock=$(cksum <"$conformance/python/requirements.txt")
     stamp="$venv/installed-from"
-    if [ "$(cat "$stamp" 2>/dev/null)" != "$lock" ] || [ ! -d "$conformance/node/node_modules" ]; then
-        echo "    installing the SDKs for Python and Node into $venv"
+    if [ "$(cat "$stamp" 2>/dev/null)" != "$lock" ]; then
+        echo "    installing the SDKs for Python into $venv"
         rm -rf "$venv"
         quietly python-venv "$python" -m venv "$venv"
         quietly pip-install "$venv/bin/python" -m pip install --disable-pip-version-check --no-deps --require-hashes \
             -r "$conformance/python/requirements.txt"
-        quietly npm-ci npm --prefix "$conformance/node" ci
         echo "$lock" >"$stamp"
     fi
+    node_packages "$conformance/node"
     PATH="$venv/bin:$PATH"
 }
 
 # coding_agent: installs the agents that `agents.py` finds beside their lock file. Needs Node, which `sdk_clients` brings.
-coding_agent() {
-    local installed=$conformance/agents/node_modules/.package-lock.json
-    [ ! "$conformance/agents/package-lock.json" -nt "$installed" ] ||
-        { quietly npm-ci-agent npm --prefix "$conformance/agents" ci && touch "$installed"; }
-}
+coding_agent() { node_packages "$conformance/agents"; }
 
 # locked_venv NAME LOCK: a Python environment in $target/ci/NAME with exactly the packages of a lock file. Needs `sdk_clients`.
 locked_venv() {
@@ -101,11 +103,7 @@ locked_venv() {
 }
 
 # console_packages: Playwright and an OpenID provider. Needs Node, which `sdk_clients` brings.
-console_packages() {
-    local folder=$conformance/console
-    local installed=$folder/node_modules/.package-lock.json
-    [ ! "$folder/package-lock.json" -nt "$installed" ] || { quietly npm-ci-console npm --prefix "$folder" ci && touch "$installed"; }
-}
+console_packages() { node_packages "$conformance/console"; }
 
 # codex_sign_in_tools: an OpenID provider, and the keyring in which Codex keeps its tokens.
 codex_sign_in_tools() {
@@ -122,11 +120,7 @@ console_tools() {
 }
 
 # chart_tools: Helm 3 and the models of custom resources, from their lock file, once per lock. Needs Node, which `sdk_clients` brings.
-chart_tools() {
-    local folder=helm/tests/chart
-    local installed=$folder/node_modules/.package-lock.json
-    [ ! $folder/package-lock.json -nt "$installed" ] || { quietly npm-ci-chart npm --prefix $folder ci && touch "$installed"; }
-}
+chart_tools() { node_packages helm/tests/chart; }
 
 # linters: what reads scripts and tests that are not Rust, from the lock files beside `.ci/lint/check`. Returns 1 like `sdk_clients`, which brings Node.
 linters() {
