@@ -26,8 +26,8 @@ $(awk '/^test result:/ { passed += $4 } END { print passed }' "$target/ci/quick.
                             the unit tests of the edge, the control plane and quotas; any other crate in the same way
     bash .ci/test rust      all other Rust tests: also Redis, simulations, growth under valgrind
     bash .ci/run --changed  the tests and suites of what you have changed
-    bash .ci/run            what a change must pass: also linters, official SDKs, the Helm chart, a browser and Kubernetes
-    bash .ci/run --all      also coding agents, MCP, clouds, batches, real models and the image
+    bash .ci/run            what a change must pass: also linters, official SDKs, the Helm chart and a browser
+    bash .ci/run --all      also Kubernetes, coding agents, MCP, clouds, batches, real models and the image
 
 These install the programs that they need, and some of their tests need root. \`bash .ci/test --help\` lists every suite.
 TEXT
