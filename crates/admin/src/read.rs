@@ -44,7 +44,7 @@ pub use requests::{
     AttemptTimes, Explanation, RequestError, RequestId, RequestKind, RequestList, RequestOutcome, RequestQuery, RequestSort,
     RequestSummary, SortOrder, SortValue,
 };
-pub use tidegate_uptime::{ReportedIncident, ReportedInterval, ReportedProvider, UptimeSlot};
+pub use tidegate_health::record::{ReportedIncident, ReportedInterval, ReportedProvider, UptimeSlot};
 pub use uptime::{UptimeQuery, UptimeReport};
 pub use usage::{
     RegionProgress, Spender, Totals, UsageGap, UsagePage, UsagePaging, UsagePeriod, UsageQuery, UsageReport, UsageRow, UsageScope,

@@ -18,10 +18,10 @@ use tidegate_admin::read::{
     UsagePeriod, UsageQuery, UsageScope,
 };
 use tidegate_admin::{AdminError, PREFIX, Principal, Result, Role};
+use tidegate_health::record::{newest_minute, provider_id, watched_id};
 use tidegate_ledger::{Facet, Filter, Period, Row, UnixMillis, UsageTotals, is_own_key};
 use tidegate_routing::EndpointId;
 use tidegate_runtime::cache::{Cache, Eviction};
-use tidegate_uptime::{newest_minute, provider_id, watched_id};
 
 use crate::access::Scope;
 use crate::catalog::{Catalog, PriceHistory};

@@ -5,8 +5,8 @@
 use std::ops::{AddAssign, Range};
 
 use tidegate_admin::read::{ReportedIncident, UptimeSlot};
+use tidegate_health::record::UptimeCounts;
 use tidegate_routing::StateReason;
-use tidegate_uptime::UptimeCounts;
 
 use crate::source::Resolution;
 

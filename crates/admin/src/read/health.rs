@@ -4,9 +4,9 @@ use std::borrow::Cow;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use tidegate_health::record::{UptimeCounts, evidence_of};
 use tidegate_proto::v1::Diagnosis;
 use tidegate_routing::{ObservedState, OutageCause, RegionVerdict, StateReason, UptimeWindow};
-use tidegate_uptime::{UptimeCounts, evidence_of};
 
 use super::{RegionRow, Unusable};
 use crate::api::{or_default, readable_items};

@@ -3,8 +3,8 @@
 use chrono::{Datelike, Days, NaiveDate};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use tidegate_health::record::{Archive, ReportedIncident, ReportedInterval, ReportedProvider};
 use tidegate_ledger::UnixMillis;
-use tidegate_uptime::{Archive, ReportedIncident, ReportedInterval, ReportedProvider};
 
 use crate::{AdminError, Result};
 
@@ -66,7 +66,7 @@ impl UptimeQuery {
             return Err(AdminError::bad_request("`target` is in percent, above 1 and up to 100: write it as in 99.9"));
         }
         let days = number_of(from)..number_of(to) + 1;
-        let complete = days.end * 1_440 <= tidegate_uptime::newest_minute(now);
+        let complete = days.end * 1_440 <= tidegate_health::record::newest_minute(now);
         let (own, mut rows): (Vec<_>, _) = archive.report(days, target / 100.0, now).into_iter().partition(|row| row.provider.is_empty());
         keep_only(&mut rows, "provider", self.provider.as_deref(), |row| &row.provider)?;
         keep_only(&mut rows, "region", self.region.as_deref(), |row| &row.region)?;

@@ -303,7 +303,7 @@ impl Source for Fixture {
 
     fn uptime_report(&self, query: &UptimeQuery) -> Result<UptimeReport> {
         let now_ms = self.clock.unix_millis();
-        let mut report = query.report(&tidegate_uptime::Archive::default(), now_ms)?;
+        let mut report = query.report(&tidegate_health::record::Archive::default(), now_ms)?;
         let incident = ReportedIncident {
             start_ms: now_ms - 600_000,
             end_ms: now_ms - 300_000,

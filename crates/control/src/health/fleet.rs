@@ -23,11 +23,11 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+use tidegate_health::record::{Doubt, Recorder};
 use tidegate_proto::v1::{CredentialOut, EdgeDoubts, FieldRejection, FleetExchange, HealthReport, HostCheck};
 use tidegate_routing::{
     Durations, EndpointId, EndpointIds, FailureRate, FailureRates, Paces, RegionBreakers, Settings, Tally, TimedOut, Timestamp,
 };
-use tidegate_uptime::{Doubt, Recorder};
 
 pub use configured::{ConfiguredEndpoint, ConfiguredFleet};
 pub use digest::Digested;

@@ -11,8 +11,8 @@ use std::sync::{Arc, Weak};
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
 use tidegate_admin::read::{ProviderState, Unusable};
+use tidegate_health::record::{PROVIDER_STATES, provider_id};
 use tidegate_routing::{BreakerState, EndpointIndex, StateReason, Timestamp};
-use tidegate_uptime::{PROVIDER_STATES, provider_id};
 
 use crate::health::region_health::{Figures, in_seconds};
 use crate::shared::Shared;

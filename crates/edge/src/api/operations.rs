@@ -23,11 +23,11 @@ use tidegate_admin::read::{
     UsageQuery, UsageReport,
 };
 use tidegate_admin::{Json, Path, Query, Result, Routes, State};
+use tidegate_health::record::History;
 use tidegate_ledger::{Period, Row};
 use tidegate_routing::{EndpointId, EndpointIndex};
 use tidegate_runtime::BoxFuture;
 use tidegate_runtime::ops::Readiness;
-use tidegate_uptime::History;
 
 use crate::config::MeshConfig;
 use crate::mesh::control_link::RunQuery;

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use prost::Message;
+use tidegate_health::record::Archive;
 use tidegate_journal::frame::{self, Frame};
 use tidegate_proto::v1::ProviderArchive;
 use tidegate_runtime::Shutdown;
-use tidegate_uptime::Archive;
 use tokio::time::timeout;
 
 use crate::shared::Shared;

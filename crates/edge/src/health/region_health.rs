@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tidegate_admin::read::ByWindow;
+use tidegate_health::record::{Doubt, StateTimes, UptimeCounts, watched_id};
 use tidegate_proto::v1::{EndpointSummary, HealthView, ReachView, ViewCell};
 use tidegate_proto::{observed_state, region_verdict};
 use tidegate_routing::{
     EndpointId, EndpointView, FailureRate, MeasuredBy, ObservedState, Paces, Percentiles, ProviderIndex, RegionTimes, RegionVerdict, Sight,
     Status, TimedOut, Timestamp, UptimeWindow,
 };
-use tidegate_uptime::{Doubt, StateTimes, UptimeCounts, watched_id};
 
 use crate::active_config::state::RoutingState;
 

@@ -4,12 +4,12 @@ use std::collections::{BTreeSet, HashMap, VecDeque};
 
 use parking_lot::Mutex;
 use tidegate_admin::read::{ByWindow, RegionFault};
+use tidegate_health::record::{
+    Archive, Configured, Doubt, History, Recorder, SETTLED_AFTER, StateTimes, UptimeCounts, newest_minute, watched_count, watched_id,
+};
 use tidegate_proto::v1::{Diagnosis, HostCheck, MissedMinute};
 use tidegate_routing::{EndpointId, EndpointIndex, Observations, ObservedState, Sign, Status, Timestamp, UptimeWindow};
 use tidegate_runtime::Clock;
-use tidegate_uptime::{
-    Archive, Configured, Doubt, History, Recorder, SETTLED_AFTER, StateTimes, UptimeCounts, newest_minute, watched_count, watched_id,
-};
 
 use crate::active_config::state::RoutingState;
 use crate::health::missed_minutes::MissedMinutes;

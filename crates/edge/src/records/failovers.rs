@@ -126,7 +126,7 @@ fn is_failure(end: AttemptEnd) -> bool {
     !matches!(end, Success | Rejected(_) | TooLargeForAccount | OverLimit | Cancelled)
 }
 
-/// Less than [`SETTLED_AFTER`](tidegate_uptime::SETTLED_AFTER).
+/// Less than [`SETTLED_AFTER`](tidegate_health::record::SETTLED_AFTER).
 const OLDEST: Duration = Duration::from_secs(45);
 const LONG_WAIT: Duration = Duration::from_secs(10);
 const THROTTLED_FOR_MS: u64 = 30_000;

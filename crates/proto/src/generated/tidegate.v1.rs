@@ -322,7 +322,7 @@ pub struct ProbeRoute {
     #[prost(fixed64, tag = "2")]
     pub credential: u64,
 }
-/// See `tidegate_uptime::Doubt`.
+/// See `tidegate_health::record::Doubt`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Doubt {
     #[prost(fixed64, tag = "1")]
@@ -644,7 +644,7 @@ pub struct EndpointSummary {
     pub month: ::core::option::Option<UptimeCount>,
     #[prost(enumeration = "State", tag = "10")]
     pub state: i32,
-    /// `tidegate_uptime::StateTimes::known` since the node's start. Only in the edge's own region.
+    /// `tidegate_health::record::StateTimes::known` since the node's start. Only in the edge's own region.
     #[prost(uint64, repeated, tag = "11")]
     pub state_ms: ::prost::alloc::vec::Vec<u64>,
 }
@@ -780,7 +780,7 @@ pub struct UptimeShare {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct UptimeCount {
-    /// Or `tidegate_uptime::provider_id`. 0 where the surroundings say which.
+    /// Or `tidegate_health::record::provider_id`. 0 where the surroundings say which.
     #[prost(fixed64, tag = "1")]
     pub endpoint: u64,
     #[prost(uint64, tag = "2")]

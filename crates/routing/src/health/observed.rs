@@ -1,4 +1,4 @@
-//! The states that are reported of an endpoint. `tidegate_uptime` decides them, and routing reads which endpoints are down.
+//! The states that are reported of an endpoint. `tidegate_health::record` decides them, and routing reads which endpoints are down.
 
 use serde::{Deserialize, Serialize};
 

@@ -6,9 +6,9 @@ use std::sync::Weak;
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
 use prometheus::{CounterVec, GaugeVec, Registry};
+use tidegate_health::record::PROVIDER_STATES;
 use tidegate_metrics::opts;
 use tidegate_routing::{StateReason, UptimeWindow};
-use tidegate_uptime::PROVIDER_STATES;
 
 use super::service::Inner;
 

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use prost::Message;
+use tidegate_health::record::newest_minute;
 use tidegate_proto::v1::{HealthReport, MissedMinute, UptimeCount, UptimeShare};
-use tidegate_uptime::newest_minute;
 
 use super::report::uptime_of;
 

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use tidegate_health::record::{Configured, Doubt, SETTLED_AFTER, StateTimes};
 use tidegate_proto::v1::{self, EdgeDoubts, HealthReport};
 use tidegate_routing::{EndpointId, ObservedState, Status, Timestamp};
-use tidegate_uptime::{Configured, Doubt, SETTLED_AFTER, StateTimes};
 
 use super::configured::ConfiguredFleet;
 use super::endpoint::Age;

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use tidegate_admin::read::{RegionFault, RegionRow, RegionState};
+use tidegate_health::record::merge_checks;
 use tidegate_proto::v1::{HostCheck, OutageCause, ReachView, RegionReach};
 use tidegate_routing::Timestamp;
-use tidegate_uptime::merge_checks;
 
 use super::configured::ConfiguredFleet;
 use super::{EDGE_SILENT, Fleet};

@@ -17,10 +17,10 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use prometheus::Registry;
+use tidegate_health::record::{StateTimes, provider_id};
 use tidegate_proto::v1::{HealthReport, HealthView, fleet_server};
 use tidegate_routing::Timestamp;
 use tidegate_runtime::{Clock, Shutdown, Tasks};
-use tidegate_uptime::{StateTimes, provider_id};
 use tokio::sync::{Notify, watch};
 
 use super::configured::Known;

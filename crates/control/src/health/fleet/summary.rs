@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use tidegate_health::record::Recorder;
 use tidegate_proto::v1::{EndpointSummary, Quantiles, State, UptimeCount};
 use tidegate_routing::{EndpointId, Log8, ObservedState, Percentiles, Timestamp};
-use tidegate_uptime::Recorder;
 
 use super::digest::state_at;
 use super::endpoint::EndpointState;

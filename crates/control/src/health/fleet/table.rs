@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use tidegate_admin::read::{ByWindow, CredentialRow, HealthRow, HealthTable, ProviderHealth, RejectionRow};
+use tidegate_health::record::{newest_minute, provider_id, watched_id};
 use tidegate_proto::{region_verdict, state_reason};
 use tidegate_routing::{EndpointId, Log8, ObservedState, RegionVerdict, Timestamp};
-use tidegate_uptime::{newest_minute, provider_id, watched_id};
 
 use super::Fleet;
 use super::configured::ConfiguredFleet;

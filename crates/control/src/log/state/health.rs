@@ -6,10 +6,10 @@
 use std::sync::Arc;
 
 use imbl::OrdMap;
+pub use tidegate_health::record::UptimeCounts;
+use tidegate_health::record::{Archive, History, UptimeSlot, newest_minute, watched_count, watched_id};
 use tidegate_proto::v1::{AgreedCell, AgreedReach, HealthBatch, HealthCell, HealthSection, QualityRecord, RegionReach, UptimeApplied};
 use tidegate_routing::{EndpointId, UptimeWindow};
-pub use tidegate_uptime::UptimeCounts;
-use tidegate_uptime::{Archive, History, UptimeSlot, newest_minute, watched_count, watched_id};
 
 /// Newest cell per region and endpoint, and the history.
 #[derive(Debug, Clone, Default)]

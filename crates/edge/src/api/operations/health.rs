@@ -3,10 +3,10 @@
 use tidegate_admin::read::{
     CredentialRow, Health, HealthRow, HealthTable, OverrideEntry, ProviderHealth, QualityTable, RegionFault, RegionRow, RejectionRow,
 };
+use tidegate_health::record::provider_id;
 use tidegate_proto::Kind;
 use tidegate_proto::v1::Override;
 use tidegate_routing::{BreakerState, EndpointIndex, ObservedState, RegionVerdict, Timestamp};
-use tidegate_uptime::provider_id;
 
 use crate::active_config::state::RoutingState;
 use crate::shared::Shared;

@@ -7,10 +7,10 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use serde_json::{Value, json};
+use tidegate_health::record::{PROBE_TIMEOUT, ProbeSchedule};
 use tidegate_http::Fields;
 use tidegate_quota::{Dimension, Limit, Scope, Window};
 use tidegate_routing::{CredentialIndex, EndpointIndex, Intent, Plan, Probe, ProbeRoute, Settings, Timestamp};
-use tidegate_uptime::{PROBE_TIMEOUT, ProbeSchedule};
 use tidegate_wire::{Api, ClientApi, Media, ReadLimits, Task};
 use tokio::task::JoinSet;
 

@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
+use tidegate_health::record::{Doubt, ProbeSchedule};
 use tidegate_proto::v1::{EndpointObservations, FailedAttempt, HealthReport, HealthView, ReportCell, ScopeEvidence, ViewCell};
 use tidegate_routing::{
     AttemptEnd, Durations, EndpointIndex, FailureRate, FailureRates, Health, News, Paces, SelfTest, Sight, Sign, Snapshot,
 };
-use tidegate_uptime::{Doubt, ProbeSchedule};
 
 use super::{Event, Shape, UNIX_MS, World, at, exponential};
 

@@ -2,7 +2,7 @@
 
 use tidegate_routing::{ObservedState, Sign, StateReason, Status};
 
-use crate::probes::PROBE_TIMEOUT;
+use crate::record::probes::PROBE_TIMEOUT;
 
 /// How often each sign was seen for one second.
 #[derive(Clone, Copy, Debug, Default)]

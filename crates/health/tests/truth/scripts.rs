@@ -1,8 +1,8 @@
 //! Courses of events that random outages do not have.
 
+use tidegate_health::record::{Configured, Recorder, provider_id};
 use tidegate_routing::Sign::{Failed, Finished, GivenUp, Isolated, ProbeFailed, ProbeQueued, ProbeServed, ProbeSilent, Served, Silent};
 use tidegate_routing::{EndpointId, Observation, Observations, Sign};
-use tidegate_uptime::{Configured, Recorder, provider_id};
 
 use crate::company::EPOCH;
 

@@ -8,10 +8,10 @@ use tidegate_routing::{
     EndpointId, Histogram, Note, Observation, Observations, ObservedState, OutageCause, ProbeRoute, Sign, StateReason, Status,
 };
 
-use crate::configured::Configured;
-use crate::probes::{Doubt, PROBE_TIMEOUT};
-use crate::rules::{Evidence, Signs};
-use crate::state_times::StateTimes;
+use crate::record::configured::Configured;
+use crate::record::probes::{Doubt, PROBE_TIMEOUT};
+use crate::record::rules::{Evidence, Signs};
+use crate::record::state_times::StateTimes;
 
 #[derive(Debug, Default)]
 pub(crate) struct EndpointRecord {

@@ -5,13 +5,13 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use tidegate_proto::v1::{Diagnosis, FailedHop, HostCheck, Incident, ProviderDetails, RegionReach, UptimeCount};
 use tidegate_routing::{EndpointId, Histogram, Observations, Sign, Status};
 
-use crate::configured::Configured;
-use crate::endpoint::EndpointRecord;
-use crate::history::UptimeCounts;
-use crate::probes::Doubt;
-use crate::provider::{ProviderRecord, provider_id};
-use crate::reach::Reach;
-use crate::state_times::StateTimes;
+use crate::record::configured::Configured;
+use crate::record::endpoint::EndpointRecord;
+use crate::record::history::UptimeCounts;
+use crate::record::probes::Doubt;
+use crate::record::provider::{ProviderRecord, provider_id};
+use crate::record::reach::Reach;
+use crate::record::state_times::StateTimes;
 
 /// A second is final this many seconds later. By then, probes have shown whether a silence that began in it was an outage.
 pub const SETTLED_AFTER: u64 = 50;

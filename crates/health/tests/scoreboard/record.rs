@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use tidegate_health::record::{Configured, PROBE_TIMEOUT, ProbeSchedule, Recorder};
 use tidegate_routing::{AttemptEnd, EndpointIndex, Health, ObservedState, Sign, Snapshot, Status, Timestamp};
-use tidegate_uptime::{Configured, PROBE_TIMEOUT, ProbeSchedule, Recorder};
 
 use super::clients::{seconds, time};
 use super::providers::{PROVIDERS, Providers};

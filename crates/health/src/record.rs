@@ -3,9 +3,6 @@
 //! A control node keeps one [`Recorder`] for its region, and an edge one for what it sees itself. Their minutes go into a [`History`] for each
 //! endpoint and provider, and into the [`Archive`] of the report. Times are Unix seconds.
 
-#![warn(missing_docs)]
-#![cfg_attr(test, allow(clippy::unwrap_used))]
-
 mod archive;
 mod configured;
 mod endpoint;

@@ -6,9 +6,9 @@ use imbl::OrdMap;
 use tidegate_proto::v1::{ArchivedPeriod, ErrorInterval, Incident, ProviderArchive, UptimeCount};
 use tidegate_routing::Histogram;
 
-use crate::history::UptimeCounts;
-use crate::incident;
-use crate::report::ReportedProvider;
+use crate::record::history::UptimeCounts;
+use crate::record::incident;
+use crate::record::report::ReportedProvider;
 
 /// By provider and region. A clone shares its contents.
 #[derive(Clone, Debug, Default)]
@@ -64,7 +64,7 @@ impl Archive {
     /// incidents of its region that are no provider's fault.
     pub fn report(&self, days: Range<u64>, target: f64, now: u64) -> Vec<ReportedProvider> {
         let time = days.start * DAY..days.end * DAY;
-        let elapsed = time.end.min(crate::newest_minute(now) * 60).saturating_sub(time.start);
+        let elapsed = time.end.min(crate::record::newest_minute(now) * 60).saturating_sub(time.start);
         let row = |((provider, region), kept): (&(String, String), &Kept)| {
             let mut kept = kept.clone();
             kept.compact(u64::MAX);

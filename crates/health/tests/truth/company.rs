@@ -5,11 +5,11 @@ use std::ops::Range;
 use std::time::Duration;
 
 use fastrand::Rng;
+use tidegate_health::record::{Archive, Configured, History, PROBE_TIMEOUT, ProbeSchedule, Recorder, watched_count};
 use tidegate_routing::{
     AttemptEnd, AttemptOutcome, AttemptPlan, Check, CredentialSpec, EndpointIndex, EndpointSpec, FailureRates, Health, Intent, ModelIndex,
     ModelSpec, Needs, Next, ObservedState, Plan, Probe, Progress, ProviderSpec, Snapshot, SnapshotSpec, Timestamp,
 };
-use tidegate_uptime::{Archive, Configured, History, PROBE_TIMEOUT, ProbeSchedule, Recorder, watched_count};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Fault {

@@ -6,7 +6,7 @@ use tidegate_proto::state_reason;
 use tidegate_proto::v1::{ErrorInterval, Incident, UptimeCount};
 use tidegate_routing::{Histogram, OutageCause, StateReason};
 
-use crate::history::UptimeCounts;
+use crate::record::history::UptimeCounts;
 
 /// One provider in one region, over the days of a report.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]

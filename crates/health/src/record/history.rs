@@ -13,7 +13,7 @@ use tidegate_proto::state_reason;
 use tidegate_proto::v1::{DownReasons, UptimeChunk, UptimeCount, UptimeHistory};
 use tidegate_routing::{StateReason, UptimeWindow};
 
-use crate::minifloat::{decode, encode};
+use crate::record::minifloat::{decode, encode};
 
 /// One endpoint in one region.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -81,7 +81,7 @@ impl UptimeCounts {
         self.watched.max(self.up + self.down)
     }
 
-    /// With the counts that a history has under [`watched_id`](crate::watched_id).
+    /// With the counts that a history has under [`watched_id`](crate::record::watched_id).
     #[must_use]
     pub fn watched_for(self, watched: UptimeCounts) -> Self {
         Self { watched: watched.up, ..self }

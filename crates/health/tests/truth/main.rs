@@ -8,8 +8,8 @@ mod scripts;
 
 use company::{Company, EPOCH, Fault, Scenario};
 use fastrand::Rng;
+use tidegate_health::record::{Archive, ReportedProvider, SETTLED_AFTER, provider_id, watched_id};
 use tidegate_routing::{EndpointId, ObservedState, UptimeWindow};
-use tidegate_uptime::{Archive, ReportedProvider, SETTLED_AFTER, provider_id, watched_id};
 
 #[expect(clippy::disallowed_methods, reason = "the test is no part of the pure crate")]
 fn runs(each: u64) -> std::ops::Range<u64> {

@@ -12,7 +12,7 @@ use tidegate_routing::{
     SnapshotSpec, Tally, Timestamp, domain_id,
 };
 
-use tidegate_uptime::Configured;
+use tidegate_health::record::Configured;
 
 use super::clients::{AttemptId, Gateway, time};
 use super::providers::{ALPHA, Fault, PROVIDERS, Providers, price, round_trip};

@@ -2,9 +2,9 @@
 
 use std::ops::Range;
 
+use tidegate_health::record::{Archive, Configured, Recorder, ReportedProvider};
 use tidegate_proto::v1::{FailedHop, HostCheck, RegionReach};
 use tidegate_routing::{EndpointId, Observation, Observations, OutageCause, Sign};
-use tidegate_uptime::{Archive, Configured, Recorder, ReportedProvider};
 
 use crate::company::EPOCH;
 

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use tidegate_proto::v1::{self, Diagnosis, Incident, ProviderDetails, UptimeCount};
 use tidegate_routing::{EndpointId, Histogram, Observations, ObservedState, OutageCause, Sign, StateReason};
 
-use crate::endpoint::EndpointRecord;
-use crate::incident;
-use crate::state_times::StateTimes;
+use crate::record::endpoint::EndpointRecord;
+use crate::record::incident;
+use crate::record::state_times::StateTimes;
 
 /// The states in which a provider has time.
 pub const PROVIDER_STATES: [ObservedState; 3] = [ObservedState::Up, ObservedState::Down, ObservedState::Unknown];

@@ -1,0 +1,8 @@
+//! The way of a health signal, from an attempt to the choices of other regions.
+//!
+//! It has no sockets, timers or clock: edges and control nodes call it with the time, and carry its messages.
+
+#![warn(missing_docs)]
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
+pub mod record;
