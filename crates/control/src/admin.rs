@@ -71,7 +71,7 @@ use request::{Consistency, WriteContext};
 
 use crate::cluster::standing::Standing;
 use crate::cluster::upgrade::Upgrades;
-use crate::health::fleet::FleetService;
+use crate::health::FleetService;
 use crate::log::proposer::{Proposer, SubmitError};
 use crate::log::published::Published;
 use crate::log::relay::Peers;

@@ -1,6 +1,8 @@
-//! The health of providers: merged from the reports of a region's edges, and shared with other regions through the log.
+//! A control node's part in shared health: the timers and calls around the crate `health`, and what operators read of it.
 
-pub mod batch;
-pub mod fleet;
-#[cfg(test)]
-mod simulation;
+mod configured;
+mod gauges;
+mod service;
+mod table;
+
+pub use service::{FleetConfig, FleetError, FleetPeers, FleetService, Leader, NodesOf, TellGuest};

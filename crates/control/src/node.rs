@@ -42,7 +42,7 @@ use crate::admin::{self, Admin, AdminParts, Embedded};
 use crate::cluster::leader::{self, LeaderParts};
 use crate::cluster::standing::{Learned, Standing};
 use crate::cluster::transition::Transition;
-use crate::health::fleet::FleetService;
+use crate::health::FleetService;
 use crate::log::agreement::Agreement;
 use crate::log::applied::Applied;
 use crate::log::machine::Machine;

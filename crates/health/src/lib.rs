@@ -5,4 +5,6 @@
 #![warn(missing_docs)]
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+pub mod mesh;
 pub mod record;
+pub mod region;

@@ -12,9 +12,10 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use tidegate_admin::read::HealthTable;
 use tidegate_control::admin::{Access, Admin, AdminParts};
 use tidegate_control::cluster::leader::{self, LeaderParts};
-use tidegate_control::health::fleet::{FleetService, HealthTable};
+use tidegate_control::health::FleetService;
 use tidegate_control::node::sync_service::{Presence, SyncLimits, SyncParts, SyncService};
 use tidegate_control::requests::MeshRequests;
 use tidegate_control::sync::publisher::Followers;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use prometheus::Registry;
 use prost::Message;
-use tidegate_control::health::fleet::{FleetConfig, FleetPeers, FleetService, Leader};
+use tidegate_control::health::{FleetConfig, FleetPeers, FleetService, Leader};
 use tidegate_control::node::tell_edges;
 use tidegate_control::sync::publisher::Followers;
 use tidegate_control::{Agreement, Alone, Published};

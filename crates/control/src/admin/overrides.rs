@@ -16,7 +16,7 @@ use tidegate_proto::v1::{LiftOverride, Override, OverrideAction, PutOverride, Re
 use super::Admin;
 use super::request::{Consistency, ReasonOnly, Write};
 use super::validation::{Connected, Secrets};
-use crate::health::fleet::FleetService;
+use crate::health::FleetService;
 use crate::log::state::{Id, State, override_name, overrides};
 
 pub(super) async fn list(admin: Admin, consistency: Consistency) -> Result<Json<OverrideList>> {

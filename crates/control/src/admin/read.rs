@@ -21,7 +21,7 @@ impl Admin {
         self.parts.edges.discovered()
     }
 
-    fn fleet(&self) -> Result<&crate::health::fleet::FleetService> {
+    fn fleet(&self) -> Result<&crate::health::FleetService> {
         self.parts
             .fleet
             .get()

@@ -15,7 +15,6 @@ mod draft;
 mod feature_level;
 mod final_records;
 mod grants;
-mod health;
 mod history;
 mod id;
 mod issuers;
@@ -38,6 +37,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use imbl::OrdMap;
+use tidegate_health::mesh::AgreedHealth;
 use tidegate_proto::v1::{Change, ClusterRecord, Command, MemberMeta, Reply, Resource};
 use tidegate_proto::{Digest, FeatureLevel, Kind};
 
@@ -49,7 +49,6 @@ pub(crate) use directory::{Directory, attributes_of};
 pub use feature_level::raise_feature_level;
 pub use final_records::{FINAL_RECORDS_KEPT, record_name};
 pub use grants::Grants;
-pub use health::{Health, UptimeCounts};
 pub use history::{History, REVISION_BYTES_KEPT, REVISIONS_KEPT};
 pub use id::Id;
 pub use keys::KEY_TOMBSTONE_SECONDS;
@@ -90,7 +89,7 @@ pub struct State {
     requests: Requests,
     members: OrdMap<u64, MemberMeta>,
     changes: Changes,
-    health: Health,
+    health: AgreedHealth,
     grants: Grants,
     credit_entries: CreditEntries,
     refresh_tokens: RefreshTokens,
@@ -234,7 +233,7 @@ impl State {
     }
 
     /// Health as agreed.
-    pub fn health(&self) -> &Health {
+    pub fn health(&self) -> &AgreedHealth {
         &self.health
     }
 }

@@ -3,12 +3,13 @@
 use std::sync::{Arc, OnceLock};
 
 use prometheus::Registry;
+use tidegate_health::region::Taken;
 use tidegate_proto::v1::{Command, HealthBatch, ReportCell, command};
 use tidegate_runtime::mesh::Dial;
 use tidegate_runtime::{Clock, Tasks};
 
 use super::views;
-use crate::health::fleet::{FleetConfig, FleetPeers, FleetService, Leader, Taken};
+use crate::health::{FleetConfig, FleetPeers, FleetService, Leader};
 use crate::log::agreement::Agreement;
 use crate::log::proposer::Proposer;
 use crate::log::published::Published;

@@ -16,7 +16,7 @@ use tonic::codegen::Service;
 use tonic::server::NamedService;
 
 use super::relay_service::RelayService;
-use crate::health::fleet::FleetService;
+use crate::health::FleetService;
 use crate::node::sync_service::SyncService;
 use crate::requests::MeshRequests;
 use crate::usage::MeshUsage;

@@ -3,9 +3,10 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
+use tidegate_health::region::ViewCursor;
 use tidegate_runtime::Shutdown;
 
-use crate::health::fleet::{FleetService, ViewCursor};
+use crate::health::FleetService;
 use crate::sync::publisher::Followers;
 
 /// Edges hear at least this often that what they were told still holds.

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use tidegate_control::health::fleet::{Fleet, ViewCursor};
-use tidegate_control::log::state::Health;
+use tidegate_health::mesh::AgreedHealth;
+use tidegate_health::region::{ConfiguredFleet, Fleet, ViewCursor};
 use tidegate_proto::v1::{HealthReport, ReportCell};
 use tidegate_routing::{EndpointId, Histogram, Timestamp};
 
@@ -43,7 +43,7 @@ pub(crate) fn measure() {
 /// Milliseconds of CPU per second: taking reports in, judging, telling edges, digesting.
 fn cost(edges: usize, flaps: bool) -> [f64; 4] {
     let mut fleet = Fleet::new("eu", 1, 1);
-    let agreed = Health::default();
+    let agreed = AgreedHealth::default();
     let mut cursors: Vec<ViewCursor> = (0..edges).map(|_| ViewCursor::default()).collect();
     let names: Vec<String> = (0..edges).map(|edge| format!("edge-{edge}")).collect();
     let ids: Vec<u64> = (0..ALL).map(|number| EndpointId::of(&endpoint_name(number as u32)).0).collect();
@@ -51,7 +51,8 @@ fn cost(edges: usize, flaps: bool) -> [f64; 4] {
     [310.0, 420.0, 515.0, 700.0].into_iter().for_each(|millis| first_token.record(millis));
     let sketch: Vec<u8> = first_token.encode();
     let at = |tick: u64| Timestamp((tick * 250 + 1_000_000) * 1_000);
-    fleet.tick(&agreed, Timestamp(0));
+    let configured = ConfiguredFleet::default();
+    fleet.judge(&agreed, &configured, UNIX_MS, Timestamp(0));
     let mut spent = [0.0; 4];
     for tick in 0..TICKS {
         let now = at(tick);
@@ -81,7 +82,7 @@ fn cost(edges: usize, flaps: bool) -> [f64; 4] {
             spent[0] += (cpu() - began).as_secs_f64();
         }
         let began = cpu();
-        fleet.tick(&agreed, now);
+        fleet.judge(&agreed, &configured, UNIX_MS + tick * 250, now);
         let judged = cpu();
         for (name, cursor) in names.iter().zip(&mut cursors) {
             std::hint::black_box(fleet.view_for(name, cursor, now));

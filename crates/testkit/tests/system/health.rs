@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
-use tidegate_control::health::fleet::HealthRow;
+use tidegate_admin::read::HealthRow;
 use tidegate_provider_sim::{BadCall, Fault, Timing};
 use tidegate_routing::RegionVerdict;
 use tidegate_testkit::control::{Following, FollowingEdge, until};

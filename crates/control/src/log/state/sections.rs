@@ -8,6 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use prost::Message;
 use thiserror::Error;
+use tidegate_health::mesh::AgreedHealth;
 use tidegate_proto::FeatureLevel;
 use tidegate_proto::v1::{
     AuditSection, ChangesSection, CreditsSection, FeatureLevelSection, GrantsSection, HealthSection, HistorySection, MembersSection,
@@ -15,7 +16,7 @@ use tidegate_proto::v1::{
 };
 
 use super::directory::Directories;
-use super::{Audit, BrokenChain, Changes, CreditEntries, Grants, Health, History, Managers, Prices, Requests, Resources, Rollouts, State};
+use super::{Audit, BrokenChain, Changes, CreditEntries, Grants, History, Managers, Prices, Requests, Resources, Rollouts, State};
 
 /// Number of the format of the sections together; goes up when an older build could not read a newer snapshot.
 pub const FORMAT: u32 = 1;
@@ -171,7 +172,7 @@ impl State {
             requests: completed,
             members: members.members.into_iter().map(|member| (member.node_id, member)).collect(),
             changes: Changes::from_wire(&meta.change_floor.unwrap_or_default(), &changes.records).ok_or(SectionError::Digest(CHANGES))?,
-            health: Health::from_section(health).ok_or(SectionError::Digest(HEALTH))?,
+            health: AgreedHealth::from_section(health).ok_or(SectionError::Digest(HEALTH))?,
             grants: Grants::from_section(grants).ok_or(SectionError::Digest(GRANTS))?,
             directories: Directories::from_section(directories),
             credit_entries: CreditEntries::from_section(credits),

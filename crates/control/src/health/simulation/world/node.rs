@@ -4,7 +4,7 @@ use tidegate_proto::v1::{FleetExchange, HealthReport};
 use tidegate_routing::{ObservedState, domain_id};
 
 use super::{Event, Region, STEP_MS, Shape, UNIX_MS, World, at};
-use crate::health::fleet::{ConfiguredEndpoint, ConfiguredFleet, Fleet, HealthRow, ViewCursor};
+use crate::health::{ConfiguredEndpoint, ConfiguredFleet, Fleet, HealthRow, ViewCursor};
 use crate::log::state::Health as Agreed;
 
 pub(crate) struct Node {

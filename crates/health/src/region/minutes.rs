@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use crate::record::newest_minute;
 use prost::Message;
-use tidegate_health::record::newest_minute;
 use tidegate_proto::v1::{HealthReport, MissedMinute, UptimeCount, UptimeShare};
 
 use super::report::uptime_of;

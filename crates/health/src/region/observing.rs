@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use tidegate_health::record::{Configured, Doubt, SETTLED_AFTER, StateTimes};
+use crate::record::{Configured, Doubt, SETTLED_AFTER, StateTimes};
 use tidegate_proto::v1::{self, EdgeDoubts, HealthReport};
 use tidegate_routing::{EndpointId, ObservedState, Status, Timestamp};
 
@@ -14,7 +14,7 @@ use super::{EDGE_SILENT, Edge, Fleet, MOST_ENDPOINTS};
 
 impl Fleet {
     /// Decides the state of every endpoint. Call it before each tick.
-    pub fn observe(&mut self, configured: &ConfiguredFleet, unix_ms: u64, now: Timestamp) {
+    pub(super) fn observe(&mut self, configured: &ConfiguredFleet, unix_ms: u64, now: Timestamp) {
         self.observed_at = unix_ms / 1_000;
         self.settings = Arc::clone(&configured.settings);
         self.domains.retain(|id, _| configured.get(*id).is_some());
@@ -110,7 +110,7 @@ impl Fleet {
     }
 
     /// How long this node has seen an endpoint or a provider in each state.
-    pub(super) fn state_times(&self, id: EndpointId) -> StateTimes {
+    pub fn state_times(&self, id: EndpointId) -> StateTimes {
         self.uptime.times(id)
     }
 }

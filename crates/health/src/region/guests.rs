@@ -12,7 +12,7 @@ use super::{EDGE_FORGOTTEN, EDGE_SILENT, Fleet, MOST_EDGES, MOST_OUTGOING, Taken
 
 /// On the node that guests follow: what they said since it was last passed on, by their region.
 #[derive(Debug, Default)]
-pub(super) struct Guests {
+pub struct Guests {
     regions: BTreeMap<String, Region>,
 }
 
@@ -32,21 +32,25 @@ struct Guest {
 
 /// What goes to the nodes of one region.
 #[derive(Debug)]
-pub(super) struct Forward {
-    pub(super) region: String,
+pub struct Forward {
+    /// Its name.
+    pub region: String,
     /// The host among these nodes. The others get the reports only.
-    pub(super) host: String,
-    pub(super) others: Vec<String>,
-    pub(super) exchange: FleetExchange,
+    pub host: String,
+    /// Their addresses.
+    pub others: Vec<String>,
+    /// What the host gets.
+    pub exchange: FleetExchange,
 }
 
 impl Guests {
-    pub(super) fn is_empty(&self) -> bool {
+    /// Whether no guest follows this node.
+    pub fn is_empty(&self) -> bool {
         self.regions.is_empty()
     }
 
     /// Keeps a report until it is passed on. The response whether it is new is used only for the counts of rollouts: the host decides for itself.
-    pub(super) fn take(&mut self, region: &str, edge: &str, mut report: HealthReport, now: Timestamp) -> Taken {
+    pub fn take(&mut self, region: &str, edge: &str, mut report: HealthReport, now: Timestamp) -> Taken {
         let region = self.regions.entry(region.to_owned()).or_default();
         if !region.edges.contains_key(edge) && region.edges.len() >= MOST_EDGES {
             return Taken::Rejected("too many edges of another region");
@@ -64,7 +68,7 @@ impl Guests {
     }
 
     /// What is to be passed on now. A host stays while it is among the nodes of its region.
-    pub(super) fn forwards(&mut self, node_id: u64, nodes_of: impl Fn(&str) -> Vec<String>, now: Timestamp) -> Vec<Forward> {
+    pub fn forwards(&mut self, node_id: u64, nodes_of: impl Fn(&str) -> Vec<String>, now: Timestamp) -> Vec<Forward> {
         let mut forwards = Vec::new();
         self.regions.retain(|name, region| {
             region.edges.retain(|_, guest| now.since(guest.seen) <= EDGE_SILENT);
@@ -96,14 +100,14 @@ impl Guests {
     }
 
     /// The host has responded.
-    pub(super) fn heard(&mut self, region: &str, host: &str, number: u64) {
+    pub fn heard(&mut self, region: &str, host: &str, number: u64) {
         if let Some(region) = self.regions.get_mut(region).filter(|region| region.host.as_deref() == Some(host)) {
             region.heard = number;
         }
     }
 
     /// The host has not responded: the next node of the region is asked.
-    pub(super) fn failed(&mut self, region: &str, host: &str, nodes: &[String]) {
+    pub fn failed(&mut self, region: &str, host: &str, nodes: &[String]) {
         if let Some(region) = self.regions.get_mut(region).filter(|region| region.host.as_deref() == Some(host)) {
             let next = nodes.iter().position(|node| node == host).map_or(0, |at| (at + 1) % nodes.len());
             region.host = nodes.get(next).cloned();

@@ -4,13 +4,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use tidegate_health::record::Recorder;
+use crate::record::Recorder;
 use tidegate_proto::v1::{EndpointSummary, Quantiles, State, UptimeCount};
 use tidegate_routing::{EndpointId, Log8, ObservedState, Percentiles, Timestamp};
 
 use super::digest::state_at;
 use super::endpoint::EndpointState;
-use crate::log::state::{Health, UptimeCounts};
+use crate::mesh::AgreedHealth;
+use crate::record::UptimeCounts;
 
 /// Summaries by endpoint and region, each with the version of its last change.
 #[derive(Debug, Default)]
@@ -59,7 +60,7 @@ impl Summaries {
         &mut self,
         region: &str,
         (own, uptime): (&BTreeMap<EndpointId, EndpointState>, &Recorder),
-        agreed: &Health,
+        agreed: &AgreedHealth,
         agreed_now_ms: u64,
         now: Timestamp,
     ) {

@@ -1,8 +1,9 @@
 //! Decides the states of endpoints four times a second.
 
+use tidegate_health::region::Fleet;
 use tidegate_runtime::Shutdown;
 
-use super::{FLEET_TICK, Inner};
+use super::Inner;
 
 impl Inner {
     pub(super) async fn judge_until(&self, stop: Shutdown) {
@@ -11,7 +12,7 @@ impl Inner {
             tokio::select! {
                 biased;
                 () = stop.requested() => return,
-                () = self.clock.tick(FLEET_TICK) => self.tick(),
+                () = self.clock.tick(Fleet::JUDGE_EVERY) => self.tick(),
             }
         }
     }
@@ -21,10 +22,7 @@ impl Inner {
         let configured = self.configured.get(&agreed, &self.region);
         let (changed, (active, suspects)) = {
             let mut fleet = self.fleet.lock();
-            let now = self.now();
-            fleet.observe(&configured, self.clock.unix_millis(), now);
-            fleet.judge_reach(agreed.health(), &configured, now);
-            let changed = fleet.tick(agreed.health(), now);
+            let changed = fleet.judge(agreed.health(), &configured, self.clock.unix_millis(), self.now());
             (changed, fleet.edges())
         };
         self.metrics.edges.with_label_values(&["active"]).set(active.into());

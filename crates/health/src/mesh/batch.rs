@@ -8,13 +8,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use prost::Message;
-use tidegate_consensus::Room;
 use tidegate_proto::v1::{HealthBatch, HealthCell, QualityRecord, RegionCells, RegionDigest, RegionReach, UptimeShare};
 use tidegate_quality::Record;
 use tidegate_routing::{EndpointId, Timestamp};
 
-use crate::health::fleet::{is_urgent, movement};
-use crate::log::state::Health;
+use crate::mesh::AgreedHealth;
+use crate::region::{is_urgent, movement};
 
 /// The newest cells of each region, until they are in the log. Pure.
 #[derive(Debug, Default)]
@@ -30,6 +29,15 @@ pub struct HealthBatcher {
     /// Newest digest per node: epoch and number.
     newest: BTreeMap<u64, (u64, u64)>,
     pace: Pace,
+}
+
+/// The disk of the log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Disk {
+    /// It has room for more than is essential.
+    HasRoom,
+    /// It is nearly full, or full.
+    Low,
 }
 
 /// When entries went into the log.
@@ -83,7 +91,7 @@ impl HealthBatcher {
     }
 
     /// How long the next entry has to wait; nothing when there is nothing to tell.
-    pub fn wait(&mut self, agreed: &Health, now: Timestamp) -> Option<Duration> {
+    pub fn wait(&mut self, agreed: &AgreedHealth, now: Timestamp) -> Option<Duration> {
         self.drop_agreed(agreed);
         if self.cells.is_empty() && self.shares.is_empty() && self.quality.is_empty() && self.reaches.is_empty() {
             return None;
@@ -96,17 +104,17 @@ impl HealthBatcher {
     }
 
     /// Notes that an entry was proposed from `began` to `ended`, whether it got into the log or not, and how much room the disk has.
-    pub fn record_proposal(&mut self, began: Timestamp, ended: Timestamp, room: Room) {
+    pub fn record_proposal(&mut self, began: Timestamp, ended: Timestamp, disk: Disk) {
         // Health must neither fill a disk nor keep a slow one busy.
-        let rest = match room {
-            Room::Plenty => (ended.since(began).saturating_sub(HEALTHY_COMMIT) * SLOWDOWN).min(LONGEST_REST),
-            Room::Low | Room::None => LONGEST_REST,
+        let rest = match disk {
+            Disk::HasRoom => (ended.since(began).saturating_sub(HEALTHY_COMMIT) * SLOWDOWN).min(LONGEST_REST),
+            Disk::Low => LONGEST_REST,
         };
         self.pace = Pace { last: [Some(began), self.pace.last[0]], rest: ended + rest };
     }
 
     /// Takes the next entry out of what waits; `None` when nothing waits.
-    pub fn next(&mut self, agreed: &Health) -> Option<HealthBatch> {
+    pub fn next(&mut self, agreed: &AgreedHealth) -> Option<HealthBatch> {
         self.drop_agreed(agreed);
         let mut order: Vec<(u32, (String, u64))> = self
             .cells
@@ -187,7 +195,7 @@ impl HealthBatcher {
         *self = HealthBatcher { pace: std::mem::take(&mut self.pace), ..HealthBatcher::default() };
     }
 
-    fn drop_agreed(&mut self, agreed: &Health) {
+    fn drop_agreed(&mut self, agreed: &AgreedHealth) {
         self.shares.retain(|(node, seq), _| *seq > agreed.share_applied(*node));
     }
 
@@ -205,9 +213,9 @@ const SLOWDOWN: u32 = 2;
 /// An entry that takes longer than this is slow: it is twice what a healthy quorum across regions takes.
 const HEALTHY_COMMIT: Duration = Duration::from_millis(250);
 /// Most cells of an entry.
-pub const ENTRY_CELLS: usize = 2_000;
+const ENTRY_CELLS: usize = 2_000;
 /// Most bytes of an entry, with some room for the command around it.
-pub const ENTRY_BYTES: usize = 64 * 1024 - 512;
+const ENTRY_BYTES: usize = 64 * 1024 - 512;
 /// Kept free for the history when there are shares: a quarter.
 const SHARE_BYTES: usize = ENTRY_BYTES / 4;
 /// The most that findings of quality and the regions' reaches take before the cells.
@@ -255,7 +263,7 @@ mod tests {
     #[test]
     fn an_entry_holds_64_kib_and_the_rest_waits() {
         let mut batcher = HealthBatcher::default();
-        let mut agreed = Health::default();
+        let mut agreed = AgreedHealth::default();
         assert!(batcher.take(digest(1, (0..6_000).map(|at| cell(at, 500)).collect())));
         let count = |endpoint| UptimeCount {
             provider: None,
@@ -288,7 +296,7 @@ mod tests {
     #[test]
     fn changed_verdicts_go_first_then_what_moved_furthest() {
         let mut batcher = HealthBatcher::default();
-        let mut agreed = Health::default();
+        let mut agreed = AgreedHealth::default();
         batcher.take(digest(1, (0..2_100).map(|at| cell(at, 1_000)).collect()));
         while let Some(batch) = batcher.next(&agreed) {
             agreed.apply(batch, 1_000);
@@ -307,7 +315,7 @@ mod tests {
     #[test]
     fn an_old_digest_does_not_replace_a_newer_one_and_a_failed_entry_waits_again() {
         let mut batcher = HealthBatcher::default();
-        let agreed = Health::default();
+        let agreed = AgreedHealth::default();
         assert!(batcher.take(digest(2, vec![cell(1, 900)])));
         assert!(!batcher.take(digest(1, vec![cell(1, 100)])));
         let batch = batcher.next(&agreed).unwrap();
@@ -326,15 +334,15 @@ mod tests {
     #[test]
     fn what_changes_choices_goes_at_once_and_the_rest_once_a_second() {
         let mut batcher = HealthBatcher::default();
-        let mut agreed = Health::default();
+        let mut agreed = AgreedHealth::default();
         let mut seq = 0;
         let mut say = |batcher: &mut HealthBatcher, cell: HealthCell| {
             seq += 1;
             batcher.take(digest(seq, vec![cell]));
         };
-        let write = |batcher: &mut HealthBatcher, agreed: &mut Health, millis| {
+        let write = |batcher: &mut HealthBatcher, agreed: &mut AgreedHealth, millis| {
             agreed.apply(batcher.next(agreed).unwrap(), millis);
-            batcher.record_proposal(second(millis), second(millis + 85), Room::Plenty);
+            batcher.record_proposal(second(millis), second(millis + 85), Disk::HasRoom);
         };
         let millis = Duration::from_millis;
         assert_eq!(batcher.wait(&agreed, second(0)), None);
@@ -356,19 +364,19 @@ mod tests {
     #[test]
     fn a_slow_log_gets_fewer_entries_and_so_does_a_disk_that_fills_up() {
         let mut batcher = HealthBatcher::default();
-        let agreed = Health::default();
+        let agreed = AgreedHealth::default();
         batcher.take(digest(1, vec![HealthCell { verdict: Verdict::Ejected as i32, ..cell(1, 0) }]));
         let table = [
-            (85, Room::Plenty, 0),
-            (250, Room::Plenty, 0),
-            (900, Room::Plenty, 1_300),
-            (60_000, Room::Plenty, 5_000),
-            (85, Room::Low, 5_000),
+            (85, Disk::HasRoom, 0),
+            (250, Disk::HasRoom, 0),
+            (900, Disk::HasRoom, 1_300),
+            (60_000, Disk::HasRoom, 5_000),
+            (85, Disk::Low, 5_000),
         ];
-        for (took, room, wait) in table {
+        for (took, disk, wait) in table {
             batcher.pace = Pace::default();
-            batcher.record_proposal(second(0), second(took), room);
-            assert_eq!(batcher.wait(&agreed, second(took)), Some(Duration::from_millis(wait)), "{took} ms, {room:?}");
+            batcher.record_proposal(second(0), second(took), disk);
+            assert_eq!(batcher.wait(&agreed, second(took)), Some(Duration::from_millis(wait)), "{took} ms, {disk:?}");
         }
     }
 }

@@ -5,15 +5,15 @@
 
 use std::sync::Arc;
 
+use crate::record::UptimeCounts;
+use crate::record::{Archive, History, UptimeSlot, newest_minute, watched_count, watched_id};
 use imbl::OrdMap;
-pub use tidegate_health::record::UptimeCounts;
-use tidegate_health::record::{Archive, History, UptimeSlot, newest_minute, watched_count, watched_id};
 use tidegate_proto::v1::{AgreedCell, AgreedReach, HealthBatch, HealthCell, HealthSection, QualityRecord, RegionReach, UptimeApplied};
 use tidegate_routing::{EndpointId, UptimeWindow};
 
 /// Newest cell per region and endpoint, and the history.
 #[derive(Debug, Clone, Default)]
-pub struct Health {
+pub struct AgreedHealth {
     cells: OrdMap<Key, Agreed>,
     history: OrdMap<Key, Arc<History>>,
     archive: Archive,
@@ -37,7 +37,7 @@ struct Agreed {
     leader_time_ms: u64,
 }
 
-impl Health {
+impl AgreedHealth {
     /// Everything agreed about endpoints, by endpoint and region: region, cell, and the leader's time of it.
     pub fn cells(&self) -> impl Iterator<Item = (&str, &HealthCell, u64)> {
         self.cells.iter().map(|((_, region), agreed)| (region.as_ref(), &agreed.cell, agreed.leader_time_ms))
@@ -103,7 +103,7 @@ impl Health {
     }
 
     /// True only if both have the same records of quality. It does not look at them.
-    pub fn has_quality_of(&self, other: &Health) -> bool {
+    pub fn has_quality_of(&self, other: &AgreedHealth) -> bool {
         self.quality.ptr_eq(&other.quality)
     }
 
@@ -204,11 +204,11 @@ impl Health {
     }
 
     /// Reads the section back; nothing when a newer build wrote it, or it is damaged.
-    pub fn from_section(section: HealthSection) -> Option<Health> {
+    pub fn from_section(section: HealthSection) -> Option<AgreedHealth> {
         if section.format > FORMAT {
             return None;
         }
-        let mut health = Health { leader_time_ms: section.leader_time_ms, ..Health::default() };
+        let mut health = AgreedHealth { leader_time_ms: section.leader_time_ms, ..AgreedHealth::default() };
         for agreed in section.cells {
             let cell = agreed.cell?;
             health.cells.insert((cell.endpoint, agreed.region.into()), Agreed { cell, leader_time_ms: agreed.leader_time_ms });

@@ -2,11 +2,13 @@
 
 use std::time::{Duration, Instant};
 
+use tidegate_consensus::Room;
+use tidegate_health::mesh::Disk;
+use tidegate_health::region::{Fleet, Forward};
 use tidegate_proto::v1::{FleetExchange, RegionDigest};
 
 use super::clients::{Clients, join_all};
-use super::{DIGEST_EVERY, Inner, Leader};
-use crate::health::fleet::guests::Forward;
+use super::{Inner, Leader};
 
 impl Inner {
     /// Tells the neighbours what our edges reported. What a neighbour does not take in time is not sent again, because the next
@@ -74,7 +76,7 @@ impl Inner {
     pub(super) async fn digest(&self, clients: &mut Clients, last: &mut Instant) {
         let agreed = self.peers.published.load();
         let digested = self.fleet.lock().digest(agreed.health(), self.clock.unix_millis(), self.now());
-        let Some(digested) = digested.filter(|digested| digested.urgent || last.elapsed() >= DIGEST_EVERY) else { return };
+        let Some(digested) = digested.filter(|digested| digested.urgent || last.elapsed() >= Fleet::DIGEST_EVERY) else { return };
         *last = Instant::now();
         match (self.peers.leader)() {
             Leader::Here => self.take_digest(digested.digest),
@@ -100,20 +102,20 @@ impl Inner {
         if (self.peers.leader)() != Leader::Here {
             self.quality.lock().forget_analysis();
             self.batcher.lock().clear();
-            return DIGEST_EVERY;
+            return Fleet::DIGEST_EVERY;
         }
         let agreed = self.peers.published.load();
         let began = self.now();
         let batch = {
             let mut batcher = self.batcher.lock();
             match batcher.wait(agreed.health(), began) {
-                None => return DIGEST_EVERY,
+                None => return Fleet::DIGEST_EVERY,
                 Some(wait) if !wait.is_zero() => return wait,
                 Some(_now) => {}
             }
             batcher.next(agreed.health())
         };
-        let Some(batch) = batch else { return DIGEST_EVERY };
+        let Some(batch) = batch else { return Fleet::DIGEST_EVERY };
         let bytes = prost::Message::encoded_len(&batch);
         match (self.peers.propose)(batch.clone()).await {
             Ok(()) => {
@@ -125,7 +127,11 @@ impl Inner {
                 self.batcher.lock().failed(batch);
             }
         }
-        self.batcher.lock().record_proposal(began, self.now(), (self.peers.room)());
+        let disk = match (self.peers.room)() {
+            Room::Plenty => Disk::HasRoom,
+            Room::Low | Room::None => Disk::Low,
+        };
+        self.batcher.lock().record_proposal(began, self.now(), disk);
         Duration::ZERO
     }
 }

@@ -18,7 +18,7 @@ fn cells(region: &str, success_permille: u32) -> HealthBatch {
 
 #[test]
 fn a_share_counts_once_per_node() {
-    let mut health = Health::default();
+    let mut health = AgreedHealth::default();
     let minute = START_MS / MINUTE_MS;
     for (node, seq) in [(1, 10), (1, 10), (2, 5), (1, 9)] {
         health.apply(share(node, seq, minute, 20, 1), START_MS);
@@ -32,7 +32,7 @@ fn a_share_counts_once_per_node() {
 
 #[test]
 fn windows_see_their_own_stretch() {
-    let mut health = Health::default();
+    let mut health = AgreedHealth::default();
     let now = START_MS / MINUTE_MS;
     for (seq, back) in [(1, 0), (2, 5), (3, 6), (4, 30), (5, 31), (6, 100)] {
         health.apply(share(1, seq, now - back, 1, 0), START_MS);
@@ -55,7 +55,7 @@ fn seconds(node_id: u64, seq: u64, minute: u64, up_seconds: u64, down_seconds: u
 
 #[test]
 fn slots_are_copied_from_any_start_across_hours_and_days() {
-    let mut health = Health::default();
+    let mut health = AgreedHealth::default();
     let midnight = START_MS / DAY_MS * 1_440;
     for (seq, minute, down) in [(1, midnight - 1, 10), (2, midnight + 1, 20)] {
         health.apply(seconds(1, seq, minute, 60 - down, down), minute * MINUTE_MS);
@@ -76,7 +76,7 @@ fn of_a_minute_counts_who_has_seen_most_of_it() {
     let reported =
         [seconds(1, 1, minute, 40, 20), seconds(2, 1, minute, 45, 15), seconds(3, 1, minute, 30, 0), seconds(4, 1, minute - 1, 60, 0)];
     for order in [[0, 1, 2, 3], [3, 2, 1, 0], [1, 0, 3, 2], [2, 3, 0, 1]] {
-        let mut health = Health::default();
+        let mut health = AgreedHealth::default();
         order.into_iter().for_each(|at| health.apply(reported[at].clone(), START_MS));
         let counts = health.uptime(ENDPOINT, "eu", UptimeWindow::FiveMinutes, START_MS);
         assert_eq!((counts.up, counts.down), (100, 20), "{order:?}");
@@ -89,7 +89,7 @@ fn of_a_minute_counts_who_has_seen_most_of_it() {
 
 #[test]
 fn more_than_a_minute_in_a_minute_is_cut() {
-    let mut health = Health::default();
+    let mut health = AgreedHealth::default();
     health.apply(seconds(1, 1, START_MS / MINUTE_MS, u64::MAX, 15), START_MS);
     let counts = health.uptime(ENDPOINT, "eu", UptimeWindow::FiveMinutes, START_MS);
     assert_eq!((counts.up, counts.down), (45, 15));
@@ -97,7 +97,7 @@ fn more_than_a_minute_in_a_minute_is_cut() {
 
 #[test]
 fn another_time_than_the_leaders_is_not_believed() {
-    let mut health = Health::default();
+    let mut health = AgreedHealth::default();
     let minute = START_MS / MINUTE_MS;
     health.apply(share(1, 1, minute + 3, 5, 5), START_MS);
     health.apply(share(1, 2, minute - 121, 5, 5), START_MS);
@@ -107,7 +107,7 @@ fn another_time_than_the_leaders_is_not_believed() {
 
 #[test]
 fn memory_is_bounded_by_90_days_and_forgotten_cells() {
-    let mut health = Health::default();
+    let mut health = AgreedHealth::default();
     health.apply(cells("us", 990), START_MS);
     for day in 0..120 {
         for hour in 0..24 {
@@ -130,28 +130,28 @@ fn memory_is_bounded_by_90_days_and_forgotten_cells() {
 
 #[test]
 fn a_section_comes_back_and_damage_is_seen() {
-    let mut health = Health::default();
+    let mut health = AgreedHealth::default();
     health.apply(cells("eu", 500), START_MS);
     health.apply(share(3, 9, START_MS / MINUTE_MS, 1_000, 17), START_MS);
     health.apply(seconds(3, 10, START_MS / MINUTE_MS, 51, 9), START_MS);
     let section = health.to_section();
-    let back = Health::from_section(section.clone()).unwrap();
+    let back = AgreedHealth::from_section(section.clone()).unwrap();
     assert_eq!(back.to_section(), section);
     let mut short = section.clone();
     short.history[0].minutes[0].counts = Bytes::from_static(&[1, 2, 3]);
-    assert!(Health::from_section(short).is_none());
-    assert!(Health::from_section(HealthSection { format: FORMAT + 1, ..section }).is_none());
+    assert!(AgreedHealth::from_section(short).is_none());
+    assert!(AgreedHealth::from_section(HealthSection { format: FORMAT + 1, ..section }).is_none());
 }
 
 /// Kept by a node of the first release, while one of its providers failed for a minute.
 #[test]
 fn what_the_first_release_stored_opens_whole() {
     let stored = include_bytes!("testdata/section-1.bin");
-    let mut health = Health::from_section(HealthSection::decode(&stored[..]).unwrap()).unwrap();
+    let mut health = AgreedHealth::from_section(HealthSection::decode(&stored[..]).unwrap()).unwrap();
     assert_eq!(health.to_section().encode_to_vec(), stored, "nothing of it is lost");
     let endpoint = EndpointId::of("tidal/harbor@kelpforge");
     let now = health.leader_time_ms();
-    let day = |health: &Health| health.uptime(endpoint, "eu", UptimeWindow::Day, now);
+    let day = |health: &AgreedHealth| health.uptime(endpoint, "eu", UptimeWindow::Day, now);
     assert_eq!(day(&health), UptimeCounts { ok: 88, failed: 7, ..UptimeCounts::default() });
     assert_eq!(day(&health).uptime(), None, "nobody kept time then");
     let mut reported = seconds(1, now, now / MINUTE_MS, 40, 20);
@@ -162,7 +162,7 @@ fn what_the_first_release_stored_opens_whole() {
 
 #[test]
 fn an_endpoints_regions_are_found_together() {
-    let mut health = Health::default();
+    let mut health = AgreedHealth::default();
     for region in ["us", "ap", "eu"] {
         health.apply(cells(region, 1_000), START_MS);
     }
@@ -180,7 +180,7 @@ use prost::Message;
 fn downtime_keeps_its_reason_by_minute_and_by_hour() {
     use tidegate_routing::StateReason::{Errors, NotResponding, Slow};
 
-    let mut health = Health::default();
+    let mut health = AgreedHealth::default();
     let first = START_MS / DAY_MS * 1_440;
     let reasons = [Some(Errors), Some(NotResponding), Some(NotResponding), None];
     for (minute, reason) in (first..).zip(reasons) {

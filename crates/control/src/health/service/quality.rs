@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tidegate_admin::read::{ExperimentList, QualityTable};
+use tidegate_health::mesh::AgreedHealth;
+use tidegate_health::region::ConfiguredFleet;
 use tidegate_proto::Kind;
 use tidegate_proto::v1::QualityReport;
 use tidegate_quality::{Analysis, Directives, Experiment, Record, Report};
@@ -13,8 +15,7 @@ use tidegate_routing::EndpointId;
 
 use super::clients::Clients;
 use super::{FleetService, Inner, Leader};
-use crate::health::fleet::ConfiguredFleet;
-use crate::log::state::{Health, State};
+use crate::log::state::State;
 
 /// What a node holds between two steps.
 #[derive(Default)]
@@ -26,7 +27,7 @@ pub(super) struct Quality {
     /// As of this revision.
     experiments: (u64, Arc<[Experiment]>),
     /// For edges, with the health that they were read from.
-    directives: (Health, Bytes),
+    directives: (AgreedHealth, Bytes),
 }
 
 impl FleetService {
@@ -85,7 +86,7 @@ impl Quality {
     }
 
     /// Returns whether they have changed.
-    fn read_directives(&mut self, health: &Health) -> bool {
+    fn read_directives(&mut self, health: &AgreedHealth) -> bool {
         if health.has_quality_of(&self.directives.0) && !self.directives.1.is_empty() {
             return false;
         }
@@ -154,12 +155,12 @@ impl Inner {
     }
 }
 
-fn drop_stored(records: &mut Vec<Record>, health: &Health) {
+fn drop_stored(records: &mut Vec<Record>, health: &AgreedHealth) {
     let stored: HashMap<_, _> = health.quality().collect();
     records.retain(|record| stored.get(&*record.key) != Some(&&*record.value));
 }
 
-pub(super) fn table(health: &Health, configured: &ConfiguredFleet) -> QualityTable {
+pub(super) fn table(health: &AgreedHealth, configured: &ConfiguredFleet) -> QualityTable {
     let analysis = Analysis::restore(health.quality().filter(|(key, _)| Record::is_of_endpoints(key)), 0);
     let names = |id| configured.get(EndpointId(id)).map(|endpoint| (endpoint.name.clone(), endpoint.provider.clone()));
     QualityTable::of(analysis.findings(), analysis.valid_responses(), names)
@@ -177,7 +178,7 @@ mod tests {
     use tidegate_runtime::{Clock, Tasks};
 
     use super::*;
-    use crate::health::fleet::{FleetConfig, FleetPeers};
+    use crate::health::{FleetConfig, FleetPeers};
     use crate::log::machine::Machine;
 
     fn leader() -> FleetService {

@@ -17,7 +17,10 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use prometheus::Registry;
+use tidegate_admin::read::HealthTable;
+use tidegate_health::mesh::HealthBatcher;
 use tidegate_health::record::{StateTimes, provider_id};
+use tidegate_health::region::{Fleet, Guests, Taken, ViewCursor};
 use tidegate_proto::v1::{HealthReport, HealthView, fleet_server};
 use tidegate_routing::Timestamp;
 use tidegate_runtime::{Clock, Shutdown, Tasks};
@@ -25,9 +28,7 @@ use tokio::sync::{Notify, watch};
 
 use super::configured::Known;
 use super::gauges::HealthGauges;
-use super::guests::Guests;
-use super::{Fleet, HealthTable, Taken, ViewCursor};
-use crate::health::batch::HealthBatcher;
+use super::table::table;
 use clients::{Clients, MOST_MESSAGE};
 use metrics::FleetMetrics;
 pub use peers::{FleetConfig, FleetError, FleetPeers, Leader, NodesOf, TellGuest};
@@ -102,7 +103,7 @@ impl FleetService {
         let stop = tasks.shutdown().clone();
         tasks.spawn("fleet-exchange", async move {
             let mut clients = Clients::default();
-            while wait(&stop, inner.clock.tick(FLEET_TICK), &inner.signals.tell).await {
+            while wait(&stop, inner.clock.tick(Fleet::JUDGE_EVERY), &inner.signals.tell).await {
                 inner.exchange(&mut clients).await;
             }
         });
@@ -110,7 +111,7 @@ impl FleetService {
         let stop = tasks.shutdown().clone();
         tasks.spawn("fleet-guests", async move {
             let mut clients = Clients::default();
-            while wait(&stop, inner.clock.tick(FLEET_TICK), &inner.signals.guests).await {
+            while wait(&stop, inner.clock.tick(Fleet::JUDGE_EVERY), &inner.signals.guests).await {
                 inner.pass_on(&mut clients).await;
                 if inner.guests.lock().is_empty() {
                     continue;
@@ -124,7 +125,7 @@ impl FleetService {
         tasks.spawn("fleet-digest", async move {
             let mut clients = Clients::default();
             let mut digested = Instant::now();
-            while wait(&stop, tokio::time::sleep(DIGEST_EVERY), &inner.signals.judged).await {
+            while wait(&stop, tokio::time::sleep(Fleet::DIGEST_EVERY), &inner.signals.judged).await {
                 inner.digest(&mut clients, &mut digested).await;
             }
         });
@@ -133,14 +134,14 @@ impl FleetService {
         tasks.spawn("fleet-quality", async move {
             let mut clients = Clients::default();
             let never = Notify::new();
-            while wait(&stop, inner.clock.tick(FLEET_TICK), &never).await {
+            while wait(&stop, inner.clock.tick(Fleet::JUDGE_EVERY), &never).await {
                 inner.share_quality(&mut clients).await;
             }
         });
         let inner = Arc::clone(&self.inner);
         let stop = tasks.shutdown().clone();
         tasks.spawn("health-batch", async move {
-            let mut pause = DIGEST_EVERY;
+            let mut pause = Fleet::DIGEST_EVERY;
             while wait(&stop, tokio::time::sleep(pause), &inner.signals.digested).await {
                 pause = inner.propose().await;
             }
@@ -220,7 +221,7 @@ impl Inner {
     pub(super) fn table(&self) -> HealthTable {
         let agreed = self.peers.published.load();
         let configured = self.configured.get(&agreed, &self.region);
-        let mut table = self.fleet.lock().table(agreed.health(), &configured, self.now());
+        let mut table = table(&self.fleet.lock(), agreed.health(), &configured, self.now());
         // A region that was removed is not silent.
         table.regions.retain(|row| row.region == self.region || !(self.peers.nodes_of)(&row.region).is_empty());
         table.quality = quality::table(agreed.health(), &configured);
@@ -252,9 +253,5 @@ async fn wait(stop: &Shutdown, timeout: tokio::time::Sleep, bell: &Notify) -> bo
     }
 }
 
-/// As often as edges report.
-const FLEET_TICK: Duration = Duration::from_millis(250);
 /// Pause between two forwards for edges of other regions.
 const GUEST_REST: Duration = Duration::from_millis(100);
-/// Time between two digests; a changed verdict does not wait for it.
-const DIGEST_EVERY: Duration = Duration::from_secs(1);

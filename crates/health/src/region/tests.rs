@@ -31,7 +31,7 @@ fn report(seq: u64, cells: Vec<ReportCell>) -> HealthReport {
 /// A node that has been up for a while.
 fn warm(node_id: u64) -> Fleet {
     let mut fleet = Fleet::new("eu", node_id, node_id);
-    judge(&mut fleet, &Health::default(), Timestamp(0));
+    judge(&mut fleet, &AgreedHealth::default(), Timestamp(0));
     fleet
 }
 
@@ -46,7 +46,7 @@ fn all(fleet: &mut Fleet, edges: u64, seq: u64, one: &ReportCell, now: Timestamp
     }
 }
 
-fn judge(fleet: &mut Fleet, agreed: &Health, now: Timestamp) -> bool {
+fn judge(fleet: &mut Fleet, agreed: &AgreedHealth, now: Timestamp) -> bool {
     fleet.observe(&configured(false), UNIX_MS + now.since(at(0)).as_millis() as u64, now);
     fleet.tick(agreed, now)
 }
@@ -58,7 +58,7 @@ fn verdict(fleet: &Fleet) -> Verdict {
 #[test]
 fn an_edge_hears_of_an_outage_once() {
     let mut fleet = fleet();
-    let agreed = Health::default();
+    let agreed = AgreedHealth::default();
     let mut cursor = ViewCursor::default();
     all(&mut fleet, 6, 1, &cell(10, 0), at(0));
     judge(&mut fleet, &agreed, at(10));
@@ -90,7 +90,7 @@ fn an_edge_hears_once_of_a_request_that_has_timed_out_at_another() {
 #[test]
 fn a_report_counts_once_however_often_it_comes() {
     let mut fleet = fleet();
-    let agreed = Health::default();
+    let agreed = AgreedHealth::default();
     for _ in 0..3 {
         fleet.take_report("edge-0", report(1, vec![cell(4, 1)]), UNIX_MS, at(0));
     }
@@ -107,7 +107,7 @@ fn a_report_counts_once_however_often_it_comes() {
 
 #[test]
 fn nodes_of_a_region_come_to_the_same_view_by_exchange() {
-    let agreed = Health::default();
+    let agreed = AgreedHealth::default();
     let mut one = warm(1);
     let mut two = warm(2);
     for edge in 0..6 {
@@ -131,7 +131,7 @@ fn nodes_of_a_region_come_to_the_same_view_by_exchange() {
 #[test]
 fn a_suspect_edge_has_no_say_and_is_counted_apart() {
     let mut fleet = fleet();
-    let agreed = Health::default();
+    let agreed = AgreedHealth::default();
     all(&mut fleet, 5, 1, &cell(10, 0), at(0));
     let sick = HealthReport { suspect: true, confidence: 0, ..report(1, vec![cell(0, 500)]) };
     fleet.take_report("edge-sick", sick, UNIX_MS, at(0));
@@ -143,7 +143,7 @@ fn a_suspect_edge_has_no_say_and_is_counted_apart() {
 #[test]
 fn an_increment_over_a_long_silence_counts_for_uptime_only() {
     let mut fleet = fleet();
-    let agreed = Health::default();
+    let agreed = AgreedHealth::default();
     let late = HealthReport { window_ms: 60_000, ..report(1, vec![cell(0, 500)]) };
     fleet.take_report("edge-0", late, UNIX_MS, at(0));
     fleet.tick(&agreed, at(10));
@@ -155,12 +155,11 @@ fn an_increment_over_a_long_silence_counts_for_uptime_only() {
 #[test]
 fn a_warm_up_ends_with_the_tick_that_publishes_its_samples() {
     let mut fleet = Fleet::new("eu", 1, 1);
-    let agreed = Health::default();
+    let agreed = AgreedHealth::default();
     let end = WARM_UP.as_millis() as u64;
     let shown = |fleet: &mut Fleet, millis: u64| {
         let has_digest = fleet.digest(&agreed, UNIX_MS + millis, at(millis)).is_some();
-        let table = fleet.table(&agreed, &configured(false), at(millis));
-        (table.concludes, table.rows[0].samples, has_digest)
+        (fleet.concludes(), fleet.seen().next().unwrap().published.samples, has_digest)
     };
     judge(&mut fleet, &agreed, at(0));
     all(&mut fleet, 2, 1, &cell(1, 0), at(1_000));
@@ -173,8 +172,8 @@ fn a_warm_up_ends_with_the_tick_that_publishes_its_samples() {
 #[test]
 fn a_digest_says_only_what_is_material() {
     let mut fleet = fleet();
-    let mut agreed = Health::default();
-    let tell = |agreed: &mut Health, digest: &tidegate_proto::v1::RegionDigest, leader_ms: u64| {
+    let mut agreed = AgreedHealth::default();
+    let tell = |agreed: &mut AgreedHealth, digest: &tidegate_proto::v1::RegionDigest, leader_ms: u64| {
         let region = tidegate_proto::v1::RegionCells { region: digest.region.clone(), cells: digest.cells.clone() };
         let batch = tidegate_proto::v1::HealthBatch { regions: vec![region], shares: digest.shares.clone(), ..Default::default() };
         agreed.apply(batch, leader_ms);
@@ -203,7 +202,7 @@ fn summaries_of_many_regions_come_in_small_views_and_none_is_starved() {
     use prost::Message;
     use tidegate_proto::v1::{HealthBatch, HealthCell, RegionCells};
     let mut fleet = fleet();
-    let mut agreed = Health::default();
+    let mut agreed = AgreedHealth::default();
     let mut cursor = ViewCursor::default();
     let mut told = BTreeSet::new();
     for second in 0..12 {
@@ -226,7 +225,7 @@ fn summaries_of_many_regions_come_in_small_views_and_none_is_starved() {
 #[test]
 fn uptime_comes_back_from_the_log_as_a_summary() {
     let mut fleet = fleet();
-    let mut agreed = Health::default();
+    let mut agreed = AgreedHealth::default();
     all(&mut fleet, 2, 1, &cell(99, 1), at(0));
     let digest = fleet.digest(&agreed, UNIX_MS + 111_000, at(61_000)).unwrap().digest;
     agreed.apply(tidegate_proto::v1::HealthBatch { regions: Vec::new(), shares: digest.shares, ..Default::default() }, UNIX_MS + 111_000);
@@ -240,9 +239,8 @@ fn uptime_comes_back_from_the_log_as_a_summary() {
     let five = summary.five_minutes.as_ref().unwrap();
     assert_eq!((five.ok.div_ceil(10), five.failed), (20, 2), "within the precision of a byte");
     assert!((summary.first_token_ms.unwrap().p50 / 500.0 - 1.0).abs() < 0.02);
-    let row = &fleet.table(&agreed, &ConfiguredFleet::default(), at(70_000)).rows[0];
-    assert_eq!((row.endpoint.as_str(), &*row.rule), (&*format!("{:016x}", acme().0), "no evidence"));
-    assert!(row.success_5m.is_some_and(|success| (success - 0.99).abs() < 0.002));
+    let [five_minutes, ..] = agreed.windows(acme(), None, "eu", fleet.leader_now_ms(at(70_000)));
+    assert!(five_minutes.success(100).is_some_and(|success| (success - 0.99).abs() < 0.002));
 }
 
 /// One endpoint.
@@ -253,16 +251,15 @@ fn configured(drained: bool) -> ConfiguredFleet {
 #[test]
 fn every_declared_endpoint_has_a_state_and_time_in_it() {
     let mut fleet = fleet();
-    let agreed = Health::default();
+    let agreed = AgreedHealth::default();
     let acme = acme();
     let seen = |fleet: &mut Fleet, drained, millis| {
         fleet.observe(&configured(drained), UNIX_MS + millis, at(millis));
         fleet.tick(&agreed, at(millis));
-        let row = fleet.table(&agreed, &configured(drained), at(millis)).rows.into_iter().next();
-        (fleet.observed(acme), row.map(|row| row.state))
+        (fleet.observed(acme), fleet.seen().next().map(|seen| seen.status.state))
     };
     assert_eq!(seen(&mut fleet, false, 0), (ObservedState::Unknown, None));
-    assert_eq!(seen(&mut fleet, true, 1_000), (ObservedState::Drained, Some(ObservedState::Drained)), "although nobody has used it");
+    assert_eq!(seen(&mut fleet, true, 1_000), (ObservedState::Drained, None), "although nobody has used it");
     seen(&mut fleet, false, 2_000);
     all(&mut fleet, 2, 1, &ReportCell { endpoint: acme.0, ..cell(9, 0) }, at(2_000));
     assert_eq!(seen(&mut fleet, false, 2_000), (ObservedState::Up, Some(ObservedState::Up)));
@@ -317,7 +314,7 @@ fn one_edge_probes_a_failure_whatever_the_clock_of_its_witness_says() {
 #[test]
 fn edges_fill_in_only_the_minutes_that_the_node_has_missed() {
     let mut fleet = fleet();
-    let mut agreed = Health::default();
+    let mut agreed = AgreedHealth::default();
     let acme = acme().0;
     let first = UNIX_MS / 60_000;
     fleet.observe(&configured(false), UNIX_MS, at(0));
@@ -344,28 +341,10 @@ fn edges_fill_in_only_the_minutes_that_the_node_has_missed() {
     assert_eq!([1, 2, 3].map(seconds), [Some((60, 0)), Some((15, 45)), Some((15, 45))]);
 }
 
-#[test]
-fn rejected_fields_are_shown_with_how_many_edges_learnt_of_them() {
-    let mut fleet = fleet();
-    let rejection = |endpoint| FieldRejection { endpoint, field: "store".to_owned(), left_out: true };
-    let acme = acme().0;
-    for (edge, rejections) in [("edge-0", vec![rejection(acme)]), ("edge-1", vec![rejection(acme), rejection(0xabc)])] {
-        fleet.take_report(edge, HealthReport { rejections, ..report(1, Vec::new()) }, UNIX_MS, at(0));
-    }
-    let shown = |fleet: &Fleet| {
-        let table = fleet.table(&Health::default(), &configured(false), at(0));
-        table.rejections.into_iter().map(|row| (row.endpoint, row.field, row.edges)).collect::<Vec<_>>()
-    };
-    let row = |endpoint: &str, edges| (endpoint.to_owned(), "store".to_owned(), edges);
-    assert_eq!(shown(&fleet), [row("0000000000000abc", 1), row("acme-model", 2)]);
-    fleet.take_report("edge-1", report(2, Vec::new()), UNIX_MS, at(250));
-    assert_eq!(shown(&fleet), [row("acme-model", 1)], "forgotten with the edge's lesson");
-}
-
 /// Four edges of `eu`, two of which follow a node of `us`.
 #[test]
 fn an_edge_that_follows_another_regions_node_counts_in_its_own_region() {
-    let agreed = Health::default();
+    let agreed = AgreedHealth::default();
     let mut host = warm(1);
     let mut other = warm(2);
     let mut guests = guests::Guests::default();
@@ -437,7 +416,7 @@ fn an_edge_that_follows_another_regions_node_counts_in_its_own_region() {
 
 #[test]
 fn a_guest_may_probe_for_its_region_and_the_next_node_is_its_host_when_one_is_away() {
-    let agreed = Health::default();
+    let agreed = AgreedHealth::default();
     let mut host = warm(1);
     let mut guests = guests::Guests::default();
     let nodes = ["one".to_owned(), "two".to_owned()];
@@ -465,7 +444,7 @@ fn a_guest_may_probe_for_its_region_and_the_next_node_is_its_host_when_one_is_aw
 #[test]
 fn what_nobody_uses_is_forgotten() {
     let mut fleet = fleet();
-    let agreed = Health::default();
+    let agreed = AgreedHealth::default();
     all(&mut fleet, 2, 1, &cell(5, 0), at(0));
     for second in 0..2_500 {
         fleet.tick(&agreed, at(second * 1_000));

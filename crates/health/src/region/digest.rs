@@ -8,7 +8,7 @@ use tidegate_proto::{observed_state, state_reason};
 use tidegate_routing::{EndpointId, ObservedState, StateReason, Timestamp};
 
 use super::Fleet;
-use crate::log::state::Health;
+use crate::mesh::AgreedHealth;
 
 /// A digest, and whether it should not wait for the next second.
 #[derive(Debug)]
@@ -21,7 +21,7 @@ pub struct Digested {
 
 impl Fleet {
     /// What differs materially from what the log says of this region; `None` when nothing does. A node that may not judge yet sends no cells.
-    pub fn digest(&mut self, agreed: &Health, unix_ms: u64, now: Timestamp) -> Option<Digested> {
+    pub fn digest(&mut self, agreed: &AgreedHealth, unix_ms: u64, now: Timestamp) -> Option<Digested> {
         let mut cells = Vec::new();
         let mut urgent = false;
         for (id, state) in self.endpoints.iter_mut().filter(|_| self.concludes) {
@@ -100,7 +100,7 @@ pub(super) fn state_of(cell: &HealthCell) -> ObservedState {
 }
 
 /// The state of an endpoint by the agreed cell of another region; unknown when the cell is too old.
-pub(super) fn state_at(cell: &HealthCell, age_ms: u64) -> ObservedState {
+pub fn state_at(cell: &HealthCell, age_ms: u64) -> ObservedState {
     if Duration::from_millis(age_ms) > CELL_LIFETIME { ObservedState::Unknown } else { state_of(cell) }
 }
 
@@ -123,7 +123,7 @@ pub(crate) fn movement(cell: &HealthCell, known: Option<&HealthCell>) -> u32 {
 }
 
 /// What the regions have lately found slower. This region's own entries also outlive its nodes.
-pub(super) fn guesses(agreed: &Health, now_ms: u64) -> BTreeMap<u64, u8> {
+pub(super) fn guesses(agreed: &AgreedHealth, now_ms: u64) -> BTreeMap<u64, u8> {
     let mut guesses = BTreeMap::<u64, u8>::new();
     let is_fresh = |at_ms: u64| Duration::from_millis(now_ms.saturating_sub(at_ms)) <= CELL_LIFETIME;
     for (_, cell, _) in agreed.cells().filter(|(_, cell, at_ms)| cell.halvings > 0 && is_fresh(*at_ms)) {
@@ -144,7 +144,7 @@ pub(super) struct Outages {
 
 impl Outages {
     /// Failed connections count only once a second region has them, because their cause may be a region's own egress.
-    pub(super) fn of(agreed: &Health, here: &str, now_ms: u64) -> Outages {
+    pub(super) fn of(agreed: &AgreedHealth, here: &str, now_ms: u64) -> Outages {
         let mut outages = Outages::default();
         let mut unreachable = BTreeMap::new();
         for (region, cell, at_ms) in agreed.cells() {

@@ -2,41 +2,39 @@
 //!
 //! [`Fleet`] is pure. Its inputs are reports, the replicated health and the time. Its outputs are views for edges and digests for the
 //! leader. Every node of a region gets every report, directly or from its peers, and merges reports by addition, so all nodes compute the
-//! same view. A node that has just started takes its region's outages from the log. [`FleetService`] is the I/O shell.
+//! same view. A node that has just started takes its region's outages from the log.
 
 mod configured;
 mod digest;
 mod endpoint;
-mod gauges;
 mod guests;
 mod minutes;
 mod observing;
+mod overview;
 mod reach;
 mod report;
 mod ring;
-mod service;
 mod summary;
-mod table;
 mod view;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use tidegate_health::record::{Doubt, Recorder};
+use crate::record::{Doubt, Recorder};
 use tidegate_proto::v1::{CredentialOut, EdgeDoubts, FieldRejection, FleetExchange, HealthReport, HostCheck};
 use tidegate_routing::{
     Durations, EndpointId, EndpointIds, FailureRate, FailureRates, Paces, RegionBreakers, Settings, Tally, TimedOut, Timestamp,
 };
 
 pub use configured::{ConfiguredEndpoint, ConfiguredFleet};
-pub use digest::Digested;
+pub use digest::{Digested, state_at};
 pub(crate) use digest::{is_urgent, movement};
-pub use service::{FleetConfig, FleetError, FleetPeers, FleetService, Leader, NodesOf, TellGuest};
-pub use tidegate_admin::read::{HealthRow, HealthTable};
+pub use guests::{Forward, Guests};
+pub use overview::SeenEndpoint;
 pub use view::ViewCursor;
 
-use crate::log::state::Health;
+use crate::mesh::AgreedHealth;
 use endpoint::{Age, EndpointState};
 use report::Reported;
 use summary::Summaries;
@@ -160,6 +158,11 @@ pub enum Taken {
 }
 
 impl Fleet {
+    /// As often as edges report.
+    pub const JUDGE_EVERY: Duration = Duration::from_millis(250);
+    /// Time between two digests; a changed verdict does not wait for it.
+    pub const DIGEST_EVERY: Duration = Duration::from_secs(1);
+
     /// An empty fleet. `epoch` is the node's start in Unix milliseconds; it must differ between two starts.
     #[must_use]
     pub fn new(region: impl Into<String>, node_id: u64, epoch: u64) -> Fleet {
@@ -328,8 +331,14 @@ impl Fleet {
         Taken::New
     }
 
-    /// Judges everything anew. Call it every 250 ms, after [`Fleet::observe`]. True when there is news for edges.
-    pub fn tick(&mut self, agreed: &Health, now: Timestamp) -> bool {
+    /// Decides everything anew. Call it every [`Fleet::JUDGE_EVERY`]. True when there is news for edges.
+    pub fn judge(&mut self, agreed: &AgreedHealth, configured: &ConfiguredFleet, unix_ms: u64, now: Timestamp) -> bool {
+        self.observe(configured, unix_ms, now);
+        self.judge_reach(agreed, configured, now);
+        self.tick(agreed, now)
+    }
+
+    fn tick(&mut self, agreed: &AgreedHealth, now: Timestamp) -> bool {
         let before = (self.version, self.paces.1, self.edges());
         self.edges.count(now);
         self.breakers.expire(now);
@@ -360,7 +369,7 @@ impl Fleet {
     }
 
     /// Takes in what was agreed.
-    fn hear(&mut self, agreed: &Health, now: Timestamp) {
+    fn hear(&mut self, agreed: &AgreedHealth, now: Timestamp) {
         if agreed.leader_time_ms() != self.agreed.leader_time_ms {
             self.agreed = Agreed { leader_time_ms: agreed.leader_time_ms(), moved: now };
         }

@@ -2,14 +2,13 @@
 
 use std::time::Duration;
 
-use tidegate_admin::read::{RegionFault, RegionRow, RegionState};
-use tidegate_health::record::merge_checks;
+use crate::record::merge_checks;
 use tidegate_proto::v1::{HostCheck, OutageCause, ReachView, RegionReach};
 use tidegate_routing::Timestamp;
 
 use super::configured::ConfiguredFleet;
 use super::{EDGE_SILENT, Fleet};
-use crate::log::state::Health;
+use crate::mesh::AgreedHealth;
 
 /// As last decided.
 #[derive(Debug, Default)]
@@ -25,7 +24,7 @@ pub(super) struct Reach {
 
 impl Fleet {
     /// Call it before each tick. It decides once a second.
-    pub fn judge_reach(&mut self, agreed: &Health, configured: &ConfiguredFleet, now: Timestamp) {
+    pub(super) fn judge_reach(&mut self, agreed: &AgreedHealth, configured: &ConfiguredFleet, now: Timestamp) {
         if now.since(self.reach.decided) < DECIDED_EVERY {
             return;
         }
@@ -71,7 +70,7 @@ impl Fleet {
     }
 
     /// What the log should hear now.
-    pub(super) fn reach_news(&self, agreed: &Health, now: Timestamp) -> Option<RegionReach> {
+    pub(super) fn reach_news(&self, agreed: &AgreedHealth, now: Timestamp) -> Option<RegionReach> {
         let own = &self.reach.own;
         let timeless = |one: &RegionReach| {
             let hosts = one.hosts.iter().filter(|host| !host.is_reached()).map(|host| HostCheck { at: 0, ..host.clone() }).collect();
@@ -85,25 +84,11 @@ impl Fleet {
     }
 
     /// What each region says, the own one first, and whether that is recent.
-    pub(super) fn reaches<'a>(&'a self, agreed: &'a Health, now: Timestamp) -> impl Iterator<Item = (&'a RegionReach, bool)> {
+    pub fn reaches<'a>(&'a self, agreed: &'a AgreedHealth, now: Timestamp) -> impl Iterator<Item = (&'a RegionReach, bool)> {
         let is_heard = move |at_ms: u64| Duration::from_millis(self.agreed.now_ms(now).saturating_sub(at_ms)) <= HEARD;
         let has_had_edges = self.reach.own.has_edges || agreed.reaches().any(|(known, _)| known.region == self.region);
         let others = agreed.reaches().filter(|(other, _)| other.region != self.region).map(move |(other, at_ms)| (other, is_heard(at_ms)));
         Some((&self.reach.own, true)).filter(|(own, _)| has_had_edges && !own.region.is_empty()).into_iter().chain(others)
-    }
-
-    pub(super) fn region_rows(&self, agreed: &Health, configured: &ConfiguredFleet, now: Timestamp) -> Vec<RegionRow> {
-        let row = |(reach, is_heard): (&RegionReach, bool)| RegionRow {
-            region: reach.region.clone(),
-            state: match reach {
-                _ if configured.is_drained(&reach.region) => RegionState::Drained,
-                RegionReach { has_edges: true, withdrawn: true, .. } if is_heard => RegionState::Withdrawn,
-                RegionReach { has_edges: true, .. } if is_heard => RegionState::Serving,
-                _ => RegionState::Silent,
-            },
-            fault: RegionFault::of(&reach.diagnoses).filter(|_| is_heard),
-        };
-        self.reaches(agreed, now).map(row).collect()
     }
 }
 

@@ -13,12 +13,12 @@ fn configured() -> ConfiguredFleet {
     [("busy", DOMAIN), ("quiet", DOMAIN), ("other", 8)].into_iter().map(endpoint).collect()
 }
 
-fn step(fleet: &mut Fleet, agreed: &Health, millis: u64) {
+fn step(fleet: &mut Fleet, agreed: &AgreedHealth, millis: u64) {
     fleet.observe(&configured(), UNIX_MS + millis, at(millis));
     fleet.tick(agreed, at(millis));
 }
 
-fn publish(fleet: &mut Fleet, region: &str, agreed: &mut Health, millis: u64) {
+fn publish(fleet: &mut Fleet, region: &str, agreed: &mut AgreedHealth, millis: u64) {
     let cells = fleet.digest(agreed, UNIX_MS + millis, at(millis)).unwrap().digest.cells;
     agreed.apply(
         HealthBatch { regions: vec![RegionCells { region: region.into(), cells }], shares: Vec::new(), ..Default::default() },
@@ -47,8 +47,8 @@ fn failing(region: &str, models: u64, connect: bool) -> Fleet {
 /// The attempts in the failure domain are all like `attempt`. The newest that was served there began `started_ms` ago.
 fn failing_with(region: &str, models: u64, attempt: FailedAttempt, started_ms: Option<u32>) -> Fleet {
     let mut fleet = Fleet::new(region, 2, 2);
-    fleet.tick(&Health::default(), Timestamp(0));
-    step(&mut fleet, &Health::default(), 0);
+    fleet.tick(&AgreedHealth::default(), Timestamp(0));
+    step(&mut fleet, &AgreedHealth::default(), 0);
     for edge in 0..3 {
         let failures = (0..5).map(|n| FailedAttempt { attempt: edge * 5 + n, group: n % models, tenant: 1, ..attempt });
         let evidence = vec![ScopeEvidence { scope: DOMAIN, groups: 3, started_ms, failures: failures.collect(), ..Default::default() }];
@@ -56,13 +56,13 @@ fn failing_with(region: &str, models: u64, attempt: FailedAttempt, started_ms: O
         let cells = vec![ReportCell { endpoint: EndpointId::of("busy").0, ..cell }];
         fleet.take_report(&format!("edge-{edge}"), HealthReport { evidence, cells, ..seen(Sign::Failed, 5, 0) }, UNIX_MS, at(100));
     }
-    step(&mut fleet, &Health::default(), 250);
+    step(&mut fleet, &AgreedHealth::default(), 250);
     assert_eq!(fleet.observed(EndpointId::of("busy")), ObservedState::Down);
     fleet
 }
 
 /// Whether a region tells its edges to avoid each endpoint.
-fn avoided(fleet: &mut Fleet, agreed: &Health, millis: u64) -> [bool; 3] {
+fn avoided(fleet: &mut Fleet, agreed: &AgreedHealth, millis: u64) -> [bool; 3] {
     [millis, millis + 250].into_iter().for_each(|millis| step(fleet, agreed, millis));
     ["busy", "quiet", "other"]
         .map(|name| fleet.endpoints.get(&EndpointId::of(name)).is_some_and(|one| one.published().status().is_down_elsewhere))
@@ -76,7 +76,7 @@ fn other_regions_avoid_a_vendors_outage_and_failed_connections_need_a_second_reg
         (&["us"], 5, true, [false; 3]),
         (&["us", "ap"], 5, true, [true, true, false]),
     ] {
-        let mut agreed = Health::default();
+        let mut agreed = AgreedHealth::default();
         for region in regions {
             publish(&mut failing(region, models, connect), region, &mut agreed, 250);
         }
@@ -89,7 +89,7 @@ fn overdue_attempts_extend_an_outage_to_the_provider_unless_a_later_one_was_serv
     let overdue = FailedAttempt { overdue: true, started_ms: 3_000, ..Default::default() };
     for (served_ms_ago, expected) in [(None, [true, true, false]), (Some(4_000), [true, true, false]), (Some(2_000), [true, false, false])]
     {
-        let mut agreed = Health::default();
+        let mut agreed = AgreedHealth::default();
         publish(&mut failing_with("us", 5, overdue, served_ms_ago), "us", &mut agreed, 250);
         assert_eq!(avoided(&mut fleet(), &agreed, 0), expected, "{served_ms_ago:?}");
     }
@@ -97,7 +97,7 @@ fn overdue_attempts_extend_an_outage_to_the_provider_unless_a_later_one_was_serv
 
 #[test]
 fn a_regions_own_success_and_the_age_of_the_news_end_its_caution() {
-    let mut agreed = Health::default();
+    let mut agreed = AgreedHealth::default();
     publish(&mut failing("us", 5, false), "us", &mut agreed, 250);
     let mut fleet = fleet();
     assert_eq!(avoided(&mut fleet, &agreed, 0), [true, true, false]);
@@ -110,7 +110,7 @@ fn a_regions_own_success_and_the_age_of_the_news_end_its_caution() {
 #[test]
 fn an_outage_enters_the_log_once_and_its_end_does_not_wait() {
     let mut us = failing("us", 5, false);
-    let mut agreed = Health::default();
+    let mut agreed = AgreedHealth::default();
     publish(&mut us, "us", &mut agreed, 250);
     assert!(us.digest(&agreed, UNIX_MS, at(500)).is_none());
     step(&mut us, &agreed, 2_000);
@@ -124,13 +124,13 @@ fn an_outage_enters_the_log_once_and_its_end_does_not_wait() {
 #[test]
 fn the_errors_of_one_edge_are_no_outage_while_another_is_served() {
     let mut fleet = fleet();
-    step(&mut fleet, &Health::default(), 0);
+    step(&mut fleet, &AgreedHealth::default(), 0);
     for (edge, sign, second, expected) in
         [("a", Sign::Served, 1, false), ("b", Sign::Served, 1, false), ("a", Sign::Failed, 3, false), ("b", Sign::Failed, 5, true)]
     {
-        step(&mut fleet, &Health::default(), second * 1_000);
+        step(&mut fleet, &AgreedHealth::default(), second * 1_000);
         fleet.take_report(edge, seen(sign, 9, second), UNIX_MS, at(second * 1_000));
-        step(&mut fleet, &Health::default(), second * 1_000);
+        step(&mut fleet, &AgreedHealth::default(), second * 1_000);
         assert_eq!(fleet.observed(EndpointId::of("busy")) == ObservedState::Down, expected, "{edge} {sign:?}");
     }
 }
@@ -138,7 +138,7 @@ fn the_errors_of_one_edge_are_no_outage_while_another_is_served() {
 #[test]
 fn a_slow_minute_is_uptime_with_a_reason() {
     let mut fleet = fleet();
-    let agreed = Health::default();
+    let agreed = AgreedHealth::default();
     step(&mut fleet, &agreed, 1_000);
     for (second, duration_ms) in (2..).zip([[100; 5], [9_000; 5], [9_000; 5], [100; 5]].concat()) {
         let timed = |(name, duration_ms)| ReportCell {
