@@ -39,12 +39,12 @@ pub use failures::{Failure, FailureCause, FailureKind, FailureList, FailureQuery
 pub use health::{ByWindow, CredentialRow, Health, HealthRow, HealthTable, OverrideEntry, ProviderHealth, RejectionRow};
 pub use models::{Model, ModelEndpoint, ModelList};
 pub use quality::{ExperimentList, FindingRow, QualityTable, ValidRow};
-pub use regions::{RegionFault, RegionRow, RegionState};
+pub use regions::{RegionRow, RegionState, fault_sentence};
 pub use requests::{
     AttemptTimes, Explanation, RequestError, RequestId, RequestKind, RequestList, RequestOutcome, RequestQuery, RequestSort,
     RequestSummary, SortOrder, SortValue,
 };
-pub use tidegate_health::record::{ReportedIncident, ReportedInterval, ReportedProvider, UptimeSlot};
+pub use tidegate_health::record::{RegionFault, ReportedIncident, ReportedInterval, ReportedProvider, UptimeSlot};
 pub use uptime::{UptimeQuery, UptimeReport};
 pub use usage::{
     RegionProgress, Spender, Totals, UsageGap, UsagePage, UsagePaging, UsagePeriod, UsageQuery, UsageReport, UsageRow, UsageScope,

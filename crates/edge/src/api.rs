@@ -3,6 +3,7 @@
 pub(crate) mod alert_gauges;
 pub(crate) mod gauges;
 pub(crate) mod handler;
+mod health_figures;
 pub(crate) mod openapi;
 pub(crate) mod operations;
 pub(crate) mod pools;

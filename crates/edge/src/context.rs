@@ -39,7 +39,7 @@ pub(crate) struct RequestContext {
     pub(crate) requested: Option<Box<str>>,
     pub(crate) streamed: bool,
     pub(crate) session_id: Option<String>,
-    /// See [`Identity::id`](crate::health::conversations::Identity::id). 0 if nothing needs it.
+    /// See [`Identity::id`](crate::traffic::conversations::Identity::id). 0 if nothing needs it.
     pub(crate) conversation: u64,
     pub(crate) user: Option<String>,
     pub(crate) preset: Option<Arc<str>>,

@@ -27,7 +27,7 @@
 //! | `storage` | cached and stored responses, in memory, on disk or in Redis |
 //! | `spend` | limits, bills, and the ledger |
 //! | `forecast` | the likely usage of a request |
-//! | `health` | what is known of providers |
+//! | `traffic` | what it shows: conversations, quirks and the quality of responses |
 //! | `provider_client` | the HTTP client for all that is not inference |
 //! | `active_config` | the configuration in use: keys and their owners, models and endpoints |
 //! | `earned` | how many requests of a client may run on their likely cost |
@@ -52,7 +52,6 @@ mod edge;
 mod error;
 mod files;
 mod forecast;
-mod health;
 mod hints;
 mod listener;
 mod mcp;
@@ -69,6 +68,7 @@ mod shared;
 pub mod simulation;
 mod spend;
 mod storage;
+mod traffic;
 mod voice;
 mod worker;
 

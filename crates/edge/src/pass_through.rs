@@ -22,7 +22,6 @@ use crate::active_config::state::RoutingState;
 use crate::config::PassThrough;
 use crate::context::{Arrived, RoutePrice};
 use crate::error::EdgeError;
-use crate::health::failure::{AttemptFailure, seen};
 use crate::net::public_url::base_url;
 use crate::net::reply::Reply;
 use crate::net::request::{ConnectionInfo, Request};
@@ -33,6 +32,7 @@ use crate::pipeline::receive::{Received, Sender, receive};
 use crate::pipeline::relayed::{Relayed, RelayedRequest};
 use crate::records::times::Times;
 use crate::spend::quota::{FixedDemand, ReservationGuard};
+use crate::traffic::failure::{AttemptFailure, seen};
 use crate::worker::Worker;
 use response::Upstream;
 

@@ -10,6 +10,10 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 
 use arc_swap::ArcSwap;
+use tidegate_admin::read::ByWindow;
+use tidegate_health::edge::{RegionHealth, Uptime, UptimeView};
+use tidegate_health::record::newest_minute;
+use tidegate_routing::{EndpointId, EndpointIndex, Observations, Sign, Timestamp};
 use tidegate_runtime::clock::Clock;
 use tidegate_runtime::telemetry::Telemetry;
 use tokio::sync::Notify;
@@ -21,11 +25,6 @@ use crate::active_config::problems::{FileDifference, StatusProblems};
 use crate::active_config::state::RoutingState;
 use crate::config::EdgeConfig;
 use crate::files::Files;
-use crate::health::affinity::AffinityTable;
-use crate::health::learned_quirks::LearnedQuirks;
-use crate::health::quality::Quality;
-use crate::health::region_health::RegionHealth;
-use crate::health::uptime::{Uptime, UptimeView};
 use crate::metrics::Metrics;
 use crate::net::memory::{MemoryWatch, Room, Urgency};
 use crate::net::open_connections::Connections;
@@ -47,6 +46,9 @@ use crate::spend::quota::Quotas;
 use crate::spend::share_link::ShareLink;
 use crate::spend::totals::TotalsSource;
 use crate::storage::{Kind, Name, Owner, Storage};
+use crate::traffic::affinity::AffinityTable;
+use crate::traffic::learned_quirks::LearnedQuirks;
+use crate::traffic::quality::Quality;
 pub(crate) use failures::Failed;
 
 /// One per edge process.
@@ -157,7 +159,34 @@ pub(crate) struct Load {
 impl Shared {
     pub(crate) fn uptime(&self) -> UptimeView<'_> {
         let is_in_mesh = self.config.control.is_some();
-        UptimeView { own: &self.health.uptime, region: &self.health.region, region_name: &self.region, is_in_mesh, clock: &self.clock }
+        UptimeView {
+            own: &self.health.uptime,
+            region: &self.health.region,
+            region_name: &self.region,
+            is_in_mesh,
+            now: Timestamp(self.clock.micros()),
+            unix_micros: self.clock.unix_micros(),
+        }
+    }
+
+    /// The uptime and the coverage of an endpoint or a provider in this region.
+    pub(crate) fn uptime_and_coverage(&self, id: EndpointId, provider: &str) -> (ByWindow, ByWindow) {
+        ByWindow::uptime_and_coverage(&self.uptime().windows(id, provider), newest_minute(self.clock.unix_seconds()))
+    }
+
+    /// Counts the results of probes among an endpoint's new observations.
+    pub(crate) fn count_probes(&self, state: &RoutingState, endpoint: EndpointIndex, observations: &Observations) {
+        for observation in &observations.all {
+            let result = match observation.sign {
+                Sign::ProbeServed => "works",
+                Sign::ProbeFailed | Sign::ProbeSilent => "fails",
+                Sign::ProbeRejected | Sign::ProbeQueued => "unanswered",
+                _ => continue,
+            };
+            for _ in 0..observation.count {
+                self.metrics.paid_probe(&state.target(endpoint).provider.info.slug, result);
+            }
+        }
     }
 
     /// New requests are routed by this configuration; running ones end with the one they began with.

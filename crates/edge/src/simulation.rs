@@ -9,6 +9,7 @@ use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use tidegate_health::edge::{RegionHealth, Uptime};
 use tidegate_http::Fields;
 use tidegate_journal::metrics::LedgerMetrics;
 use tidegate_quota::{Gate, GateOptions, SystemClock};
@@ -24,11 +25,6 @@ use crate::active_config::problems::StatusProblems;
 use crate::active_config::state::RoutingState;
 use crate::config::EdgeConfig;
 use crate::error::EdgeError;
-use crate::health::affinity::AffinityTable;
-use crate::health::learned_quirks::LearnedQuirks;
-use crate::health::quality::Quality;
-use crate::health::region_health::RegionHealth;
-use crate::health::uptime::Uptime;
 use crate::mesh::control_link::{Attached, ControlServices, Link, Offload, Replica, nothing};
 use crate::metrics::Metrics;
 use crate::net::memory::MemoryWatch;
@@ -48,6 +44,9 @@ use crate::spend::quota::{self, QuotaMetrics, Quotas};
 use crate::spend::share_link::ShareLink;
 use crate::spend::totals::TotalsSource;
 use crate::storage::Storage;
+use crate::traffic::affinity::AffinityTable;
+use crate::traffic::learned_quirks::LearnedQuirks;
+use crate::traffic::quality::Quality;
 use crate::worker::Workers;
 
 /// The response that a client would get.

@@ -2,7 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use tidegate_proto::v1::Diagnosis;
+use tidegate_health::record::RegionFault;
 use tidegate_routing::OutageCause;
 
 use super::in_region;
@@ -34,18 +34,6 @@ pub enum RegionState {
     Silent,
 }
 
-/// One fault that keeps a region from providers.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct RegionFault {
-    /// `our_network` or `unknown`.
-    #[schemars(with = "String")]
-    pub cause: OutageCause,
-    /// A sentence that says why.
-    pub evidence: String,
-    /// The slugs of those that were found unreachable.
-    pub providers: Vec<String>,
-}
-
 impl RegionState {
     /// The name in JSON.
     pub const fn label(self) -> &'static str {
@@ -58,22 +46,12 @@ impl RegionState {
     }
 }
 
-impl RegionFault {
-    /// The one that a region's diagnoses have in common.
-    pub fn of(diagnoses: &[Diagnosis]) -> Option<Self> {
-        let regional = || diagnoses.iter().filter(|one| one.regional);
-        let clearest = regional().max_by_key(|one| one.cause)?;
-        let providers = regional().map(|one| one.provider.clone()).collect();
-        Some(Self { cause: clearest.cause().into(), evidence: clearest.evidence.clone(), providers })
-    }
-
-    /// What is wrong, for people. Its evidence follows.
-    pub fn sentence(&self, region: &str) -> String {
-        let place = in_region(region);
-        let providers = list(&self.providers, 3);
-        match self.cause {
-            OutageCause::OurNetwork => format!("Our network fails{place}: {providers} cannot be reached."),
-            OutageCause::Unknown | OutageCause::Provider => format!("{providers} cannot be reached{place}, for an unknown cause."),
-        }
+/// What is wrong in a region, for people. The fault's evidence follows.
+pub fn fault_sentence(fault: &RegionFault, region: &str) -> String {
+    let place = in_region(region);
+    let providers = list(&fault.providers, 3);
+    match fault.cause {
+        OutageCause::OurNetwork => format!("Our network fails{place}: {providers} cannot be reached."),
+        OutageCause::Unknown | OutageCause::Provider => format!("{providers} cannot be reached{place}, for an unknown cause."),
     }
 }

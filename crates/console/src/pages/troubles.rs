@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use maud::{Markup, html};
 use serde::Serialize;
-use tidegate_admin::read::{FailureList, Health, ProviderState, RegionFault, RegionRow, RegionState, in_region};
+use tidegate_admin::read::{FailureList, Health, ProviderState, RegionFault, RegionRow, RegionState, fault_sentence, in_region};
 use tidegate_routing::{OutageCause, StateReason};
 
 use super::health::incidents;
@@ -118,7 +118,7 @@ fn of_region(
         region: region.clone(),
         state: ProviderState::Unreachable,
         reason: None,
-        sentence: named.sentence(region) + withdrawn,
+        sentence: fault_sentence(&named, region) + withdrawn,
         cause: Some(fault.cause),
         evidence: Some(fault.evidence.clone()),
         endpoints: out.map(|row| row.endpoint.clone()).collect(),

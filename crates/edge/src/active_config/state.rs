@@ -23,6 +23,7 @@ use std::time::Duration;
 use http::{HeaderName, HeaderValue};
 use secrecy::{ExposeSecret, SecretString};
 use tidegate_cloud::Identity;
+use tidegate_health::edge::Routing;
 use tidegate_ledger::PriceOption;
 use tidegate_routing::{CredentialIndex, Endpoint, EndpointId, EndpointIndex, Health, ModelIndex, Snapshot, Tier, Timestamp};
 use tidegate_runtime::cache::Cache;
@@ -191,6 +192,11 @@ impl RoutingState {
 
     pub(crate) fn credential_name(&self, credential: CredentialIndex) -> &Arc<str> {
         &self.credentials[credential.get()].name
+    }
+
+    /// What the crate `health` works on.
+    pub(crate) fn routing(&self) -> Routing<'_> {
+        Routing { snapshot: &self.snapshot, health: &self.health }
     }
 
     /// The credentials that their providers reject, until a request gets through with them.

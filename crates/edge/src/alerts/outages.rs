@@ -8,14 +8,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use tidegate_admin::read::{FailureQuery, ModelOutcomes, in_region};
+use tidegate_admin::read::{FailureQuery, ModelOutcomes, fault_sentence, in_region};
 use tidegate_admin::words::list;
+use tidegate_health::edge::SAME_FAULT;
 use tidegate_routing::OutageCause;
 use tidegate_runtime::Tasks;
 use tokio::sync::mpsc;
 
 use super::webhooks::{Sender, envelope};
-use crate::health::uptime::SAME_FAULT;
 use crate::providers::renewal::until_shutdown;
 
 /// Starts the task, which runs until `tasks` shut down.
@@ -113,7 +113,7 @@ impl Announcer {
         let has_claim = self.claim("providers").await;
         if is_ours.is_none() && has_claim {
             let data = json!({ "region": region, "cause": fault.cause, "providers": fault.providers });
-            self.send("providers.unreachable", &format!("{} {}", fault.sentence(region), fault.evidence), &data);
+            self.send("providers.unreachable", &format!("{} {}", fault_sentence(&fault, region), fault.evidence), &data);
         }
         self.fault = Some((since_ms, is_ours.or(Some(has_claim))));
     }

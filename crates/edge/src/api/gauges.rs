@@ -14,7 +14,7 @@ use tidegate_admin::read::{ProviderState, Unusable};
 use tidegate_health::record::{PROVIDER_STATES, provider_id};
 use tidegate_routing::{BreakerState, EndpointIndex, StateReason, Timestamp};
 
-use crate::health::region_health::{Figures, in_seconds};
+use crate::api::health_figures::{Figures, in_seconds};
 use crate::shared::Shared;
 use crate::worker::Workers;
 use series::{Family, Kind, Series};
@@ -121,7 +121,7 @@ fn of_endpoints(shared: &Shared) -> Vec<Series> {
     let [mut present, mut coverage] = [&STATE, &COVERAGE].map(Series::of);
     let unusable = shared.unusable(&state);
     let learned_quirks = shared.health.learned_quirks.counts(shared.clock.unix_seconds());
-    shared.uptime().update(&state, &shared.metrics);
+    shared.uptime().update(state.routing(), |endpoint, taken| shared.count_probes(&state, endpoint, taken));
     let count = u32::try_from(state.snapshot.endpoints().len()).unwrap_or(u32::MAX);
     for index in (0..count).map(EndpointIndex::new) {
         let view = state.health.endpoint_view(index, now);
@@ -156,7 +156,7 @@ fn of_endpoints(shared: &Shared) -> Vec<Series> {
             disagreement.add([endpoint], (own - of_region).abs());
         }
         let agreed = shared.health.region.summaries(id, provider).into_iter().find(|one| one.region == region);
-        let (up_share, known_share) = shared.uptime().windows(id, provider);
+        let (up_share, known_share) = shared.uptime_and_coverage(id, provider);
         let figures = Figures::agreed(agreed.as_slice(), state.snapshot.settings().uptime_min_requests).or_own(&view, up_share);
         let succeeded = figures.success.map(|percent| Some(percent? / 100.0)).into();
         for (series, shares) in [(&mut uptime, up_share), (&mut coverage, known_share), (&mut success, succeeded)] {
@@ -178,7 +178,7 @@ fn of_providers(shared: &Shared) -> [Series; 3] {
         let id = provider_id(provider.slug());
         let slug = provider.slug();
         let region = &*shared.region;
-        let (up_share, known_share) = shared.uptime().windows(id, slug);
+        let (up_share, known_share) = shared.uptime_and_coverage(id, slug);
         for (series, shares) in [(&mut uptime, up_share), (&mut coverage, known_share)] {
             shares.known().for_each(|(window, share)| series.add([slug, region, window.label()], share));
         }

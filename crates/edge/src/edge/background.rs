@@ -84,7 +84,7 @@ impl Background<'_> {
     }
 
     /// Inspects responses, and analyzes their quality and the experiments.
-    pub(super) fn watch_quality(&self, inspections: tokio::sync::mpsc::Receiver<crate::health::quality::Inspection>) {
+    pub(super) fn watch_quality(&self, inspections: tokio::sync::mpsc::Receiver<crate::traffic::quality::Inspection>) {
         let Self { shared, tasks, .. } = *self;
         quality::restore(shared);
         tasks.spawn("inspections", quality::inspect(inspections, tasks.shutdown().clone()));

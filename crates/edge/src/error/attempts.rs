@@ -11,8 +11,8 @@ use tidegate_wire::{ErrorType, Failure, FailureKind, PreviousError};
 
 use super::EdgeError;
 use super::fault::Fault;
-use crate::health::failure::{AttemptFailure, LOCAL_SHORTAGE};
 use crate::spend::quota::Rejected;
+use crate::traffic::failure::{AttemptFailure, LOCAL_SHORTAGE};
 
 /// How the attempts of one request failed.
 #[derive(Debug)]

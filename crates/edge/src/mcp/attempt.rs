@@ -12,13 +12,13 @@ use super::failure::{Failure, Result};
 use super::upstream::Headers;
 use crate::context::Arrived;
 use crate::error::EdgeError;
-use crate::health::failure::AttemptDetails;
 use crate::pipeline::admit::Admitted;
 use crate::pipeline::receive::hints_of;
 use crate::pipeline::relayed::{Relayed, RelayedRequest};
 use crate::provider_client::OnSent;
 use crate::records::finished::End;
 use crate::records::times::Times;
+use crate::traffic::failure::AttemptDetails;
 
 /// Dropping it before [`Attempt::end`] means that the client has left.
 pub(super) enum Attempt {

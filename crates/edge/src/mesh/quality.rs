@@ -13,8 +13,8 @@ use tidegate_routing::Timestamp;
 use tidegate_runtime::Shutdown;
 use tokio::sync::mpsc::Receiver;
 
-use crate::health::quality::Inspection;
 use crate::shared::Shared;
+use crate::traffic::quality::Inspection;
 
 /// Runs inspections on one thread beside the workers, until `stop`.
 pub(crate) async fn inspect(mut queue: Receiver<Inspection>, stop: Shutdown) {

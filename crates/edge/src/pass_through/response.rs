@@ -12,12 +12,12 @@ use tidegate_routing::{AttemptEnd, AttemptPlan};
 use tidegate_wire::FailureKind;
 use tokio::time::Sleep;
 
-use crate::health::failure::{AttemptDetails, AttemptFailure, seen};
 use crate::net::body::{ChunkStream, EdgeBody};
 use crate::net::reply::{Content, Reply};
 use crate::net::upstream::ResponseBody;
 use crate::pipeline::relayed::Relayed;
 use crate::records::finished::End;
+use crate::traffic::failure::{AttemptDetails, AttemptFailure, seen};
 
 pub(super) type Upstream = (ResponseHead, ResponseBody);
 

@@ -6,8 +6,8 @@ use tidegate_wire::Failure;
 
 use crate::active_config::state::RoutingState;
 use crate::error::{EdgeError, FailedAttempts, Fault};
-use crate::health::failure::end_of;
 use crate::pipeline::generation::Generation;
+use crate::traffic::failure::end_of;
 
 /// A stream that failed after its first byte.
 pub(crate) fn midstream(generation: &Generation, mut failure: Failure) -> EdgeError {

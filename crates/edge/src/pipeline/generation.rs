@@ -21,7 +21,6 @@ use tidegate_wire::{Facts, Stamp, Task, prefetch};
 
 use crate::active_config::state::Target;
 use crate::context::RequestContext;
-use crate::health::failure::AttemptDetails;
 use crate::pipeline::load_shedding::InFlight;
 use crate::pipeline::trace::RequestTrace;
 use crate::records::content::Captured;
@@ -29,6 +28,7 @@ use crate::records::finished::AttemptNote;
 use crate::records::times::Times;
 use crate::spend::ledger::{Opening, Ticket};
 use crate::spend::quota::ReservationGuard;
+use crate::traffic::failure::AttemptDetails;
 use crate::worker::Worker;
 pub(crate) use abandoned_billing::{LONGEST_READ, LONGEST_READ_IN_DRAIN};
 pub(crate) use after_delivery::{Ended, Part};

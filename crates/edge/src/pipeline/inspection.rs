@@ -12,8 +12,8 @@ use super::recording::Recording;
 use super::sampling::Sampling;
 use crate::active_config::hash;
 use crate::context::RequestContext;
-use crate::health::quality::Turn;
 use crate::shared::Shared;
+use crate::traffic::quality::Turn;
 
 /// A complete response.
 pub(crate) struct Case {

@@ -7,9 +7,9 @@ use tidegate_runtime::BoxFuture;
 use tidegate_wire::{ErrorType, Failure, FailureKind};
 
 use crate::context::RequestContext;
-use crate::health::failure::seen;
 use crate::net::memory::{Room, Urgency};
 use crate::shared::Shared;
+use crate::traffic::failure::seen;
 
 /// The memory of the event that a stream is reading. It is empty for nearly every stream.
 #[derive(Default)]

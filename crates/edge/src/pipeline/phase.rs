@@ -30,7 +30,6 @@ use crate::active_config::state::RoutingState;
 use crate::context::{Arrived, Live, RequestContext, Retention};
 use crate::error::EdgeError;
 use crate::forecast::Forecast;
-use crate::health::conversations::Identity;
 use crate::hints::Hints;
 use crate::net::reply::{Reply, UNKNOWN};
 use crate::pipeline::admit::Permit;
@@ -47,6 +46,7 @@ use crate::records::content::Captured;
 use crate::records::times::Times;
 use crate::spend::containers;
 use crate::spend::quota::{LimitHeaders, ReservationGuard};
+use crate::traffic::conversations::Identity;
 use crate::worker::Worker;
 
 /// A request between `read` and its first attempt. Dropping it releases its in-flight slot.

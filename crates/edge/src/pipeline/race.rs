@@ -11,7 +11,6 @@ use tidegate_wire::{Api, Call, FailureKind, Task};
 use tokio::time::Instant;
 
 use crate::error::FailedAttempts;
-use crate::health::failure::{AttemptDetails, AttemptFailure};
 use crate::net::deadline::before;
 use crate::pipeline::attempt::unfinished::Exchange;
 use crate::pipeline::attempt::{
@@ -20,6 +19,7 @@ use crate::pipeline::attempt::{
 use crate::pipeline::attempt_input::AttemptInput;
 use crate::pipeline::capacity::{Load, has_room};
 use crate::pipeline::generation::Generation;
+use crate::traffic::failure::{AttemptDetails, AttemptFailure};
 
 type Running = (AttemptPlan, Exchange);
 

@@ -23,7 +23,6 @@ use self::waiting::stamp_without_provider;
 use crate::active_config::auth::AuthFailure;
 use crate::context::Remainder;
 use crate::error::EdgeError;
-use crate::health::failure::{AttemptDetails, end_of, seen};
 use crate::net::body::ChunkStream;
 use crate::net::cohorts::note_chunk;
 use crate::net::reply::CHANGED;
@@ -37,6 +36,7 @@ use crate::pipeline::generation::Generation;
 use crate::pipeline::large_event::EventRoom;
 use crate::records::finished::End;
 use crate::spend::money::CostText;
+use crate::traffic::failure::{AttemptDetails, end_of, seen};
 
 /// A response stream.
 pub(crate) struct Relay {

@@ -23,7 +23,6 @@ use crate::active_config::auth::{Account, Principal};
 use crate::active_config::state::RoutingState;
 use crate::context::{Arrived, RequestContext, Retention, RoutePrice};
 use crate::error::{EdgeError, FailedAttempts};
-use crate::health::failure::{AttemptDetails, AttemptFailure, seen};
 use crate::hints::Hints;
 use crate::net::reply::Reply;
 use crate::pipeline::user::end_user;
@@ -31,6 +30,7 @@ use crate::provider_client::{OnSent, ProviderClient};
 use crate::records::content::Captured;
 use crate::records::finished::End;
 use crate::records::times::Times;
+use crate::traffic::failure::{AttemptDetails, AttemptFailure, seen};
 use crate::worker::Worker;
 
 /// Who asks for what.

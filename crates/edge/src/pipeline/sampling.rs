@@ -7,8 +7,8 @@ use tidegate_wire::{Call, Task};
 use crate::active_config::sample_rate::Rate;
 use crate::active_config::state::Target;
 use crate::context::RequestContext;
-use crate::health::sampler::{Keys, Wanted};
 use crate::shared::Shared;
+use crate::traffic::sampler::{Keys, Wanted};
 
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Sampling {

@@ -7,9 +7,9 @@ use tidegate_wire::{Dialect, classify};
 
 use crate::active_config::state::Provider;
 use crate::config::{CredentialConfig, ProviderConfig};
-use crate::health::failure::end_of;
 use crate::net::upstream::ConnectionPool;
 use crate::provider_client::ProviderClient;
+use crate::traffic::failure::end_of;
 
 /// The provider's names of its models, or `None` if it was reached and has no list that says what can be called. `now` is in Unix seconds.
 ///

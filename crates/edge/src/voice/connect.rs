@@ -23,7 +23,6 @@ use super::settings::{self, Resumption};
 use super::transcriber;
 use crate::context::Arrived;
 use crate::error::EdgeError;
-use crate::health::failure::{AttemptDetails, AttemptFailure, end_of, seen};
 use crate::net::reply::Reply;
 use crate::net::websocket::WebSocket;
 use crate::pipeline::admit::Admitted;
@@ -33,6 +32,7 @@ use crate::pipeline::receive::hints_of;
 use crate::pipeline::relayed::Relayed;
 use crate::provider_client::NotUpgraded;
 use crate::records::finished::End;
+use crate::traffic::failure::{AttemptDetails, AttemptFailure, end_of, seen};
 
 pub(super) struct Asked {
     pub(super) model: String,

@@ -10,12 +10,12 @@ use tidegate_wire::{Api, ErrorType, Extras, Facts, FinishReason, classify};
 
 use super::admission::{Client, Granted};
 use crate::context::Arrived;
-use crate::health::failure::{AttemptDetails, end_of};
 use crate::pipeline::arrive;
 use crate::pipeline::load_shedding::InFlight;
 use crate::pipeline::receive::hints_of;
 use crate::pipeline::relayed::Relayed;
 use crate::records::finished::End;
+use crate::traffic::failure::{AttemptDetails, end_of};
 
 /// Dropping it before its end charges an estimate.
 pub(super) struct Turn {

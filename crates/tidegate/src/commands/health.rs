@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use tidegate_admin::api::Received;
 use tidegate_admin::read::{
     CredentialRow, FailingRequests, FailureList, FindingRow, Health, HealthRow, ModelList, ProviderHealth, RegionRow, RegionState,
-    RejectionRow, UNNAMED_REGION, ValidRow, in_region,
+    RejectionRow, UNNAMED_REGION, ValidRow, fault_sentence, in_region,
 };
 use tidegate_routing::{OutageCause, StateReason};
 use tidegate_runtime::Clock;
@@ -219,7 +219,7 @@ fn with_notes(Health { table, overrides }: &Health, impact: &Impact, rows: &str)
         head.push_str("; this node has just started, and concludes nothing itself yet");
     }
     for RegionRow { region, state, fault } in &table.regions {
-        head.extend(fault.iter().map(|fault| format!("\n{} {}", fault.sentence(region), fault.evidence)));
+        head.extend(fault.iter().map(|fault| format!("\n{} {}", fault_sentence(fault, region), fault.evidence)));
         head.extend((*state != RegionState::Serving).then(|| format!("\nregion {region} is {}", state.label())));
     }
     let is_regional = |row: &HealthRow| table.regions.iter().any(|one| one.region == row.region && one.fault.is_some());

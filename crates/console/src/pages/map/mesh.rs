@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::Serialize;
 use tidegate_admin::api::{ClusterStatus, EdgeList, RegionLink};
-use tidegate_admin::read::{FailureList, ProviderState, RedisUse, RegionProgress, RegionRow, RegionState};
+use tidegate_admin::read::{FailureList, ProviderState, RedisUse, RegionProgress, RegionRow, RegionState, fault_sentence};
 use tidegate_routing::ObservedState;
 
 use crate::catalog::{Catalog, Offer};
@@ -153,7 +153,7 @@ impl Region {
         Self {
             name: name.to_owned(),
             condition,
-            egress_fault: row.and_then(|row| row.fault.as_ref()).map(|fault| format!("{} {}", fault.sentence(name), fault.evidence)),
+            egress_fault: row.and_then(|row| row.fault.as_ref()).map(|fault| format!("{} {}", fault_sentence(fault, name), fault.evidence)),
             edges,
             redis: survey.recent.redis_by_region.get(name).copied(),
             nodes,

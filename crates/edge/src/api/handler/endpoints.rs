@@ -3,13 +3,14 @@
 use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::{Map, Value};
+use tidegate_health::edge::{RegionSummary, Spread};
 use tidegate_routing::{BreakerState, EndpointIndex, ModelIndex, ObservedState, ParameterSet, Percentiles, Tier};
 
 use super::catalog::{self, Model};
 use super::pricing::Pricing;
 use super::{Data, Reading, json_response};
+use crate::api::health_figures::Figures;
 use crate::error::EdgeError;
-use crate::health::region_health::{Figures, RegionSummary, Spread};
 use crate::net::reply::Reply;
 
 #[derive(Serialize, JsonSchema)]
@@ -150,7 +151,7 @@ fn describe<'a>(reading: &Reading<'a>, index: EndpointIndex) -> Endpoint<'a> {
     let view = state.health.endpoint_view(index, now);
     let shown = |percentiles: Option<Percentiles>, factor| percentiles.filter(|_| !reading.is_stranger).map(|p| of_percentiles(p, factor));
     let least = state.snapshot.settings().uptime_min_requests;
-    let figures = Figures::agreed(&agreed, least).or_own(&view, shared.uptime().windows(endpoint.id(), &target.provider.info.slug).0);
+    let figures = Figures::agreed(&agreed, least).or_own(&view, shared.uptime_and_coverage(endpoint.id(), &target.provider.info.slug).0);
     Endpoint {
         name: format!("{} | {}", target.provider.name, target.model),
         model_id: &target.model,

@@ -34,7 +34,7 @@ pub(super) fn health(shared: &Shared) -> Health {
             edges: 1,
         });
     let providers = rows.chunk_by(|a, b| a.provider == b.provider).filter_map(|same| same[0].provider.clone()).map(|provider| {
-        let (uptime, coverage) = shared.uptime().windows(provider_id(&provider), &provider);
+        let (uptime, coverage) = shared.uptime_and_coverage(provider_id(&provider), &provider);
         ProviderHealth { provider, region: shared.region.to_string(), uptime, coverage, hours: Vec::new() }
     });
     let table = HealthTable {
@@ -70,7 +70,7 @@ fn row(shared: &Shared, state: &RoutingState, index: EndpointIndex, now: Timesta
     let view = state.health.endpoint_view(index, now);
     let id = state.endpoint(index).id();
     let observed = shared.uptime().status(id);
-    let (uptime, coverage) = shared.uptime().windows(id, &target.provider.info.slug);
+    let (uptime, coverage) = shared.uptime_and_coverage(id, &target.provider.info.slug);
     let [success_5m, success_30m, success_1d, success_30d] = view.succeeded.map(|percent| percent.map(|percent| percent / 100.0));
     HealthRow {
         endpoint: target.name.to_string(),

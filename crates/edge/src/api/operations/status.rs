@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 use tidegate_admin::api::{
     BlockedCredential, ControlPlaneStatus, EdgeStatus, Failing, FileStatus, LedgerStatus, QuotaStoreStatus, RejectedField,
 };
-use tidegate_admin::read::FailureQuery;
+use tidegate_admin::read::{FailureQuery, fault_sentence};
 use tidegate_admin::{Client, FeatureLevelView, Json, OverrideView, Permission, Result, State};
 use tidegate_journal::progress::Destination;
 use tidegate_journal::usage::Import;
@@ -42,7 +42,7 @@ pub(super) async fn status(State(EdgeSource { shared, readiness }): State<EdgeSo
     let failing = shared.failing(&shared.recent_failures(&FailureQuery::default())).into_iter();
     let failing =
         failing.map(|one| Failing { message: format!("{} {}", one.sentence, one.extent()), unavailable_models: one.unavailable_models });
-    let fault = shared.health.uptime.fault().map(|fault| format!("{} {}", fault.sentence(&shared.region), fault.evidence));
+    let fault = shared.health.uptime.fault().map(|fault| format!("{} {}", fault_sentence(&fault, &shared.region), fault.evidence));
     let faults = shared.faults();
     let described = |effects: &'static [FaultEffect], what: &'static str| {
         let found = faults.iter().filter(move |fault| effects.contains(&fault.effect));

@@ -42,7 +42,7 @@ impl Rounds {
         let state = shared.state.load_full();
         let now = Timestamp(shared.clock.micros());
         let (region, edges) = shared.health.region.reach(now).unwrap_or_default();
-        let troubled = shared.uptime().troubled_providers(&state);
+        let troubled = shared.uptime().troubled_providers(state.routing());
         // An edge that reaches nothing goes on until that has changed.
         if !state.snapshot.settings().probe_hosts || (troubled.is_empty() && !region.has_peers && !region.urgent && !self.has_failed) {
             if self.last.take().is_some() {

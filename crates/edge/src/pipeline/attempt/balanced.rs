@@ -14,9 +14,9 @@ use super::Prepared;
 use super::failure::{failed, not_sent};
 use crate::active_config::discovery::Server;
 use crate::context::Placement;
-use crate::health::failure::{AttemptFailure, seen};
 use crate::net::deadline::before;
 use crate::net::upstream::{ResponseBody, SendError};
+use crate::traffic::failure::{AttemptFailure, seen};
 use crate::worker::Worker;
 
 /// The next replica gets the request within the same attempt if one cannot be reached, or if it is overdue and has failed its health check.

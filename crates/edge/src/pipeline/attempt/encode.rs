@@ -16,12 +16,12 @@ use tidegate_wire::{
 use super::failure::not_encodable;
 use super::{Prepared, media};
 use crate::active_config::state::{RoutingState, Target, VendorName};
-use crate::health::failure::AttemptFailure;
 use crate::net::offload::{LARGE_DOCUMENT, offload};
 use crate::net::upstream::{Outgoing, SegmentBody};
 use crate::pipeline::attempt_input::AttemptInput;
 use crate::pipeline::generation::Generation;
 use crate::shared::Shared;
+use crate::traffic::failure::AttemptFailure;
 
 /// How a request differs from the first one of its attempt.
 #[derive(Debug, Clone, Copy, Default)]

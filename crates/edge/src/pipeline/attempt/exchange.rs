@@ -12,7 +12,6 @@ use super::failure::{billed, empty, not_sent, over_own_limit, reported, with_det
 use super::response_body::{Collect, ERROR_BYTES, collect, read_up_to};
 use super::{Found, OpenStream, Prepared, UpstreamResponse, balanced, media, signed};
 use crate::active_config::state::{Target, VendorName};
-use crate::health::failure::{AttemptDetails, AttemptFailure, end_of, seen};
 use crate::net::cohorts::{next_stage, next_stage_with};
 use crate::net::memory::Urgency;
 use crate::net::offload::{LARGE_DOCUMENT, offload};
@@ -21,6 +20,7 @@ use crate::pipeline::attempt_input::AttemptInput;
 use crate::pipeline::large_event::{EventRoom, too_large};
 use crate::pipeline::sampling::Sampling;
 use crate::shared::Shared;
+use crate::traffic::failure::{AttemptDetails, AttemptFailure, end_of, seen};
 use crate::worker::Worker;
 
 /// Sends, and reads up to the first token (a stream) or the end (a whole response).

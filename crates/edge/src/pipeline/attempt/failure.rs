@@ -7,9 +7,9 @@ use tidegate_wire::{Call, Facts, Failure, FailureKind, FinishReason, RequestErro
 
 use super::UpstreamResponse;
 use crate::active_config::state::Target;
-use crate::health::failure::{AttemptFailure, end_of, seen};
 use crate::net::upstream::SendError;
 use crate::provider_client::NotSent;
+use crate::traffic::failure::{AttemptFailure, end_of, seen};
 
 /// The failure of a hedge for which the vendor's limit has no room.
 pub(crate) fn without_room() -> Box<AttemptFailure> {

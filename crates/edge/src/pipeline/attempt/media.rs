@@ -11,9 +11,9 @@ use tidegate_wire::{Failure, FailureKind, MediaCall, MediaOptions, StreamReader,
 use super::failure::{reported, with_details};
 use super::{Found, OpenStream, Prepared, UpstreamResponse};
 use crate::active_config::state::Target;
-use crate::health::failure::{AttemptFailure, seen};
 use crate::net::upstream::ResponseBody;
 use crate::shared::Shared;
+use crate::traffic::failure::{AttemptFailure, seen};
 
 pub(super) fn options(target: &Target) -> MediaOptions {
     // Keyed by the operating system's random numbers, unlike the generator of IDs, whose output clients see.

@@ -7,9 +7,9 @@ use tidegate_wire::FailureKind;
 use tokio::time::Instant;
 
 use super::failure::failed;
-use crate::health::failure::{AttemptFailure, seen};
 use crate::net::deadline::before;
 use crate::pipeline::generation::Generation;
+use crate::traffic::failure::{AttemptFailure, seen};
 
 /// Waits for `work` until it ends, or until routing abandons the attempt.
 pub(crate) async fn wait<T, F>(generation: &mut Generation, attempt: &AttemptPlan, mut work: F) -> Result<T, Box<AttemptFailure>>

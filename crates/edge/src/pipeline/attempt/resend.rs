@@ -16,8 +16,8 @@ use super::exchange::exchange;
 use super::failure::failed;
 use super::{AttemptInput, Exchange, Failed, Found, Prepared, UpstreamResponse, overdue, settle};
 use crate::active_config::state::Target;
-use crate::health::failure::{AttemptFailure, seen};
 use crate::pipeline::generation::Generation;
+use crate::traffic::failure::{AttemptFailure, seen};
 use crate::worker::Worker;
 
 /// Whether another request could succeed after this failure.

@@ -6,9 +6,9 @@ use tidegate_http::ResponseHead;
 
 use super::Prepared;
 use super::failure::{not_sent, without_token};
-use crate::health::failure::AttemptFailure;
 use crate::net::shortage::Shortage;
 use crate::net::upstream::{Outgoing, ResponseBody};
+use crate::traffic::failure::AttemptFailure;
 use crate::worker::Worker;
 
 type Sent = Result<(ResponseHead, ResponseBody), Box<AttemptFailure>>;

@@ -15,8 +15,8 @@ use tokio::time::{Instant, timeout_at};
 
 use super::{Found, UpstreamResponse};
 use crate::context::{Billed, Remainder, RequestContext};
-use crate::health::failure::AttemptFailure;
 use crate::net::upstream::ResponseBody;
+use crate::traffic::failure::AttemptFailure;
 
 type AttemptResult = Result<Found, Box<AttemptFailure>>;
 

@@ -9,10 +9,10 @@ use tidegate_wire::{RequestError, read_completion};
 use super::encode::{encode_attempt, prepare};
 use super::{Adaptation, UpstreamResponse};
 use crate::active_config::state::RoutingState;
-use crate::health::failure::AttemptDetails;
 use crate::pipeline::attempt_input::AttemptInput;
 use crate::pipeline::generation::Generation;
 use crate::shared::Shared;
+use crate::traffic::failure::AttemptDetails;
 
 /// The path and the body of the request.
 pub(crate) fn encode(

@@ -16,7 +16,6 @@ use super::Generation;
 use crate::active_config::auth::Account;
 use crate::active_config::state::RoutingState;
 use crate::context::RequestContext;
-use crate::health::quality::SampledStream;
 use crate::pipeline::attempt_input::AttemptInput;
 use crate::pipeline::enrollment::Enrollment;
 use crate::pipeline::inspection::{Case, Sampled};
@@ -25,6 +24,7 @@ use crate::pipeline::sampling::Sampling;
 use crate::pipeline::trace;
 use crate::records::finished::End;
 use crate::spend::bill::Bill;
+use crate::traffic::quality::SampledStream;
 use crate::worker::Worker;
 
 #[derive(Default)]

@@ -10,10 +10,10 @@ use tidegate_wire::{Api, Change};
 
 use super::Generation;
 use crate::active_config::state::RoutingState;
-use crate::health::failure::AttemptDetails;
 use crate::pipeline::trace;
 use crate::records::finished::AttemptNote;
 use crate::spend::quota::{Rejected, ReservationGuard, ServedBy};
+use crate::traffic::failure::AttemptDetails;
 
 /// The attempt in progress.
 pub(super) struct Current {

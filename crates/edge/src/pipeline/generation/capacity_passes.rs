@@ -9,9 +9,9 @@ use tidegate_routing::{AttemptEnd, AttemptPlan, RateHint};
 use super::Generation;
 use crate::active_config::auth::AuthFailure;
 use crate::capacity::{ActivePool, Gate, Limit, Pass};
-use crate::health::failure::AttemptFailure;
 use crate::spend::bill::Bill;
 use crate::spend::ledger::micro_dollars;
+use crate::traffic::failure::AttemptFailure;
 
 /// Only a request that has met a vendor limit has one.
 #[derive(Default)]

@@ -16,7 +16,6 @@ use super::cache::Hit;
 use super::{Granted, ModelRequest};
 use crate::context::RequestContext;
 use crate::error::{EdgeError, FailedAttempts};
-use crate::health::failure::AttemptDetails;
 use crate::net::deadline::before;
 use crate::net::reply::{Content, Reply};
 use crate::pipeline::attempt::{Committed, UpstreamResponse};
@@ -26,6 +25,7 @@ use crate::pipeline::relay::{Attempts, Relay, Waiting};
 use crate::records::finished::End;
 use crate::spend::bill::Bill;
 use crate::spend::money::CostText;
+use crate::traffic::failure::AttemptDetails;
 use crate::worker::Worker;
 
 /// Responds with a stream. The head is sent with the first token, or with the first ping or keep-alive if the token takes long.

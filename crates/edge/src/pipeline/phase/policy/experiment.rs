@@ -8,7 +8,6 @@ use tidegate_wire::{Call, Task};
 
 use super::main_model;
 use crate::active_config::state::{ActiveExperiment, RoutingState};
-use crate::health::conversations::Identity;
 use crate::pipeline::enrollment::{self, Enrollment};
 use crate::pipeline::generation::Part;
 use crate::pipeline::model_name::ModelName;
@@ -16,6 +15,7 @@ use crate::pipeline::phase::ModelRequest;
 use crate::pipeline::phase::route::can_serve;
 use crate::pipeline::sampling::is_readable;
 use crate::pipeline::shadow_traffic;
+use crate::traffic::conversations::Identity;
 
 pub(super) fn enroll(request: &mut ModelRequest<'_>) {
     let state = Arc::clone(&request.state);

@@ -6,19 +6,19 @@ use tidegate_proto::v1::{MissedMinute, UptimeCount};
 
 /// Minutes are Unix time / 60.
 #[derive(Default)]
-pub(crate) struct MissedMinutes {
+pub(super) struct MissedMinutes {
     last_unheard: Option<u64>,
     /// Oldest first.
     missed: VecDeque<MissedMinute>,
 }
 
 impl MissedMinutes {
-    pub(crate) fn note_unheard(&mut self, minute: u64) {
+    pub(super) fn note_unheard(&mut self, minute: u64) {
         self.last_unheard = Some(minute);
     }
 
     /// Takes each minute as it becomes complete. A node that has restarted since its beginning has lost it.
-    pub(crate) fn keep(&mut self, minute: u64, counts: Vec<UptimeCount>) {
+    pub(super) fn keep(&mut self, minute: u64, counts: Vec<UptimeCount>) {
         if self.last_unheard >= Some(minute) && !counts.is_empty() {
             self.missed.drain(..self.missed.len().saturating_sub(MAX_MINUTES - 1));
             self.missed.push_back(MissedMinute { minute, counts });
@@ -26,7 +26,7 @@ impl MissedMinutes {
     }
 
     /// One at a time, which keeps reports small.
-    pub(crate) fn take(&mut self) -> Vec<MissedMinute> {
+    pub(super) fn take(&mut self) -> Vec<MissedMinute> {
         self.missed.pop_front().into_iter().collect()
     }
 }

@@ -4,21 +4,20 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::record::{Doubt, StateTimes, UptimeCounts, watched_id};
 use parking_lot::Mutex;
-use tidegate_admin::read::ByWindow;
-use tidegate_health::record::{Doubt, StateTimes, UptimeCounts, watched_id};
 use tidegate_proto::v1::{EndpointSummary, HealthView, ReachView, ViewCell};
 use tidegate_proto::{observed_state, region_verdict};
 use tidegate_routing::{
-    EndpointId, EndpointView, FailureRate, MeasuredBy, ObservedState, Paces, Percentiles, ProviderIndex, RegionTimes, RegionVerdict, Sight,
-    Status, TimedOut, Timestamp, UptimeWindow,
+    EndpointId, FailureRate, MeasuredBy, ObservedState, Paces, Percentiles, ProviderIndex, RegionTimes, RegionVerdict, Sight, Status,
+    TimedOut, Timestamp, UptimeWindow,
 };
 
-use crate::active_config::state::RoutingState;
+use super::Routing;
 
 /// The region's view on this edge. Its lock is taken by the control link and when operators look at it, never by a request.
 #[derive(Default)]
-pub(crate) struct RegionHealth {
+pub struct RegionHealth {
     known: Mutex<Known>,
 }
 
@@ -51,24 +50,30 @@ struct Known {
 
 /// What the mesh agreed on about one endpoint in one region.
 #[derive(Clone, Debug)]
-pub(crate) struct RegionSummary {
-    pub(crate) region: String,
-    pub(crate) verdict: RegionVerdict,
-    pub(crate) state: ObservedState,
+pub struct RegionSummary {
+    /// Its name.
+    pub region: String,
+    /// The state in other words.
+    pub verdict: RegionVerdict,
+    /// The endpoint's state there.
+    pub state: ObservedState,
     /// What counts, by [`UptimeWindow`].
-    pub(crate) counts: [UptimeCounts; UptimeWindow::ALL.len()],
+    pub counts: [UptimeCounts; UptimeWindow::ALL.len()],
     /// Milliseconds.
-    pub(crate) first_token: Option<Spread>,
+    pub first_token: Option<Spread>,
     /// Tokens per second.
-    pub(crate) speed: Option<Spread>,
+    pub speed: Option<Spread>,
 }
 
 /// Percentiles; other regions report only two of them.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Spread {
-    pub(crate) p50: f64,
-    pub(crate) p95: Option<f64>,
-    pub(crate) whole: Option<Percentiles>,
+pub struct Spread {
+    /// The median.
+    pub p50: f64,
+    /// The 95th percentile.
+    pub p95: Option<f64>,
+    /// The others.
+    pub whole: Option<Percentiles>,
 }
 
 impl Known {
@@ -96,7 +101,7 @@ impl Known {
 
 impl RegionHealth {
     /// Takes over a view, and passes it on to routing.
-    pub(crate) fn apply_view(&self, mut view: HealthView, state: &RoutingState, now: Timestamp) {
+    pub(super) fn apply_view(&self, mut view: HealthView, routing: Routing<'_>, now: Timestamp) {
         let mut known = self.known.lock();
         known.take_uptime(&view, now);
         let same_source = known.epoch == view.epoch;
@@ -123,8 +128,8 @@ impl RegionHealth {
             view.failure_rates.iter().map(|rate| FailureRate { scope: rate.scope, percent: rate.percent.min(100) as u8 }).collect();
         known.cells.extend(view.cells.into_iter().map(|cell| (EndpointId(cell.endpoint), cell)));
         let open = view.outages.iter().map(|outage| (outage.scope, outage.opening(now))).collect();
-        state.health.set_region_breakers(&state.snapshot, &open, view.active_edges, now);
-        view.timed_out.iter().for_each(|request| state.health.add_timed_out(TimedOut(*request), now));
+        routing.health.set_region_breakers(routing.snapshot, &open, view.active_edges, now);
+        view.timed_out.iter().for_each(|request| routing.health.add_timed_out(TimedOut(*request), now));
         let summarized: Vec<EndpointId> = view.summaries.iter().map(|summary| EndpointId(summary.endpoint)).collect();
         for summary in view.summaries {
             let of = known.summaries.entry(EndpointId(summary.endpoint)).or_default();
@@ -134,76 +139,76 @@ impl RegionHealth {
             }
         }
         // A new edge hears of its region before it has a configuration, so the baselines are applied again with each new one.
-        let is_new_state = known.revision.replace(state.snapshot.revision()) != Some(state.snapshot.revision());
+        let is_new_state = known.revision.replace(routing.snapshot.revision()) != Some(routing.snapshot.revision());
         let stale: Vec<EndpointId> = if is_new_state { known.summaries.keys().copied().collect() } else { summarized };
         for id in stale {
-            if let Some((index, summaries)) = state.endpoint_in_mesh(id).zip(known.summaries.get(&id)) {
-                state.health.set_region_times(index, times_of(summaries, &view.region));
+            if let Some((index, summaries)) = routing.health.endpoint_known_as(id).zip(known.summaries.get(&id)) {
+                routing.health.set_region_times(index, times_of(summaries, &view.region));
             }
         }
     }
 
     /// The region's paces, and whether they are current.
-    pub(crate) fn paces(&self, now: Timestamp) -> (Arc<Paces>, bool) {
+    pub(super) fn paces(&self, now: Timestamp) -> (Arc<Paces>, bool) {
         let known = self.known.lock();
         (Arc::clone(&known.paces), known.has_paces && known.heard.is_some_and(|heard| now.since(heard) <= BELIEVED))
     }
 
     /// What the region reaches, and how many edges it has; `None` while that is not heard.
-    pub(crate) fn reach(&self, now: Timestamp) -> Option<(ReachView, u32)> {
+    pub fn reach(&self, now: Timestamp) -> Option<(ReachView, u32)> {
         let known = self.known.lock();
         known.reach.as_ref().filter(|(_, at)| now.since(*at) <= REACH_HOLDS).map(|(reach, _)| (reach.clone(), known.active))
     }
 
     /// Time since the last view; nothing before the first.
-    pub(crate) fn age(&self, now: Timestamp) -> Option<Duration> {
+    pub fn age(&self, now: Timestamp) -> Option<Duration> {
         self.known.lock().heard.map(|heard| now.since(heard))
     }
 
     /// Whether the region was heard once, but not lately.
-    pub(crate) fn has_fallen_silent(&self, now: Timestamp) -> bool {
+    pub(super) fn has_fallen_silent(&self, now: Timestamp) -> bool {
         self.age(now).is_some_and(|age| age > SILENT)
     }
 
     /// The same, or the node is so new to this edge that it may have restarted.
-    pub(crate) fn may_lack_observations(&self, now: Timestamp) -> bool {
+    pub(super) fn may_lack_observations(&self, now: Timestamp) -> bool {
         let known = self.known.lock();
         known.heard.is_some() && (!known.is_heard(now) || (known.has_resumed && now.since(known.heard_since) < CAUGHT_UP_AFTER))
     }
 
     /// The state of an endpoint as the region judges it; `None` while the region is not heard, or does not know the endpoint.
-    pub(crate) fn status(&self, endpoint: EndpointId, now: Timestamp) -> Option<Status> {
+    pub(super) fn status(&self, endpoint: EndpointId, now: Timestamp) -> Option<Status> {
         let known = self.known.lock();
         known.cells.get(&endpoint).filter(|_| known.is_heard(now)).map(ViewCell::status)
     }
 
     /// The region's share of failures in the last ten seconds.
-    pub(crate) fn failure_ratio(&self, endpoint: EndpointId, now: Timestamp) -> Option<f64> {
+    pub fn failure_ratio(&self, endpoint: EndpointId, now: Timestamp) -> Option<f64> {
         let known = self.known.lock();
         let cell = known.cells.get(&endpoint).filter(|cell| cell.samples > 0 && known.is_heard(now))?;
         Some(1.0 - f64::from(cell.success_permille.min(1_000)) / 1_000.0)
     }
 
     /// What the region wants this edge to probe; `None` while no node is heard that decides it.
-    pub(crate) fn doubts(&self, now: Timestamp) -> Option<Vec<Doubt>> {
+    pub(super) fn doubts(&self, now: Timestamp) -> Option<Vec<Doubt>> {
         let known = self.known.lock();
         known.is_heard(now).then(|| known.doubts.clone())
     }
 
     /// By how much the region's times have grown since the last call; `None` while no node is heard that has them.
-    pub(crate) fn take_state_times(&self, now: Timestamp) -> Option<HashMap<EndpointId, StateTimes>> {
+    pub(super) fn take_state_times(&self, now: Timestamp) -> Option<HashMap<EndpointId, StateTimes>> {
         let mut known = self.known.lock();
         known.is_heard(now).then(|| std::mem::take(&mut known.growth))
     }
 
     /// The region's notable failure rates; none while it is not heard.
-    pub(crate) fn failure_rates(&self, now: Timestamp) -> Vec<FailureRate> {
+    pub(super) fn failure_rates(&self, now: Timestamp) -> Vec<FailureRate> {
         let known = self.known.lock();
         if known.heard.is_some_and(|heard| now.since(heard) <= BELIEVED) { known.failure_rates.clone() } else { Vec::new() }
     }
 
     /// What the mesh agreed on about an endpoint or its provider, by region.
-    pub(crate) fn summaries(&self, endpoint: EndpointId, provider: &str) -> Vec<RegionSummary> {
+    pub fn summaries(&self, endpoint: EndpointId, provider: &str) -> Vec<RegionSummary> {
         let known = self.known.lock();
         let of = |id| known.summaries.get(&id).into_iter().flatten().map(RegionSummary::of);
         let mut summaries: Vec<RegionSummary> = of(endpoint).collect();
@@ -217,15 +222,15 @@ impl RegionHealth {
 
     /// Adds what the region saw to what this edge saw of its providers. Returns the number of the region's edges, this one included, and how many
     /// of them are suspects.
-    pub(crate) fn look_at_providers(&self, state: &RoutingState, own: &mut HashMap<ProviderIndex, Sight>, now: Timestamp) -> (u32, u32) {
+    pub(super) fn look_at_providers(&self, routing: Routing<'_>, own: &mut HashMap<ProviderIndex, Sight>, now: Timestamp) -> (u32, u32) {
         let known = self.known.lock();
         if known.heard.is_none_or(|heard| now.since(heard) > BELIEVED) {
             return (0, 0);
         }
         let mut totals: HashMap<ProviderIndex, (f64, f64)> = HashMap::new();
         for (id, cell) in &known.cells {
-            let Some(index) = state.endpoint_in_mesh(*id) else { continue };
-            let provider = state.endpoint(index).provider();
+            let Some(index) = routing.health.endpoint_known_as(*id) else { continue };
+            let provider = routing.snapshot.endpoint(index).provider();
             let Some(sight) = own.get_mut(&provider) else { continue };
             sight.region_reporters = sight.region_reporters.max(cell.reporters);
             let sum = totals.entry(provider).or_default();
@@ -257,44 +262,6 @@ fn times_of(summaries: &[EndpointSummary], region: &str) -> RegionTimes {
         speed: one.tokens_per_second.map(|all| all.p50 as f32),
         by: if one.region == region { MeasuredBy::Region } else { MeasuredBy::OtherRegions },
     })
-}
-
-/// How an endpoint did, by [`UptimeWindow`], in percent.
-#[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(crate) struct Figures {
-    /// See [`UptimeCounts::uptime`].
-    pub(crate) uptime: [Option<f64>; UptimeWindow::ALL.len()],
-    /// Successes of the attempts; absent where they are too few.
-    pub(crate) success: [Option<f64>; UptimeWindow::ALL.len()],
-}
-
-impl Figures {
-    /// What these regions agreed on, together. Below `least` attempts there is no share of successes.
-    pub(crate) fn agreed(regions: &[RegionSummary], least: u32) -> Figures {
-        let sum = |window: usize, of: fn(&UptimeCounts) -> u64| regions.iter().map(|region| of(&region.counts[window])).sum::<u64>();
-        let percent = |part: u64, rest: u64, least: u32| {
-            let total = part + rest;
-            (total >= u64::from(least.max(1))).then(|| part as f64 / total as f64 * 100.0)
-        };
-        let not_down = |counts: &UptimeCounts| counts.uptime().map_or(0, |_| counts.whole() - counts.down);
-        Figures {
-            uptime: std::array::from_fn(|window| percent(sum(window, not_down), sum(window, |counts| counts.down), 1)),
-            success: std::array::from_fn(|window| percent(sum(window, |counts| counts.ok), sum(window, |counts| counts.failed), least)),
-        }
-    }
-
-    /// Adds what this edge saw itself, wherever nothing is agreed on.
-    pub(crate) fn or_own(mut self, view: &EndpointView, uptime: ByWindow) -> Figures {
-        for (window, share) in uptime.known() {
-            self.uptime[window as usize].get_or_insert(share * 100.0);
-        }
-        Figures { uptime: self.uptime, success: std::array::from_fn(|window| self.success[window].or(view.succeeded[window])) }
-    }
-}
-
-/// Milliseconds as seconds.
-pub(crate) fn in_seconds(all: &Percentiles) -> Percentiles {
-    Percentiles { p50: all.p50 / 1e3, p75: all.p75 / 1e3, p90: all.p90 / 1e3, p99: all.p99 / 1e3 }
 }
 
 impl RegionSummary {

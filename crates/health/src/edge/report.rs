@@ -8,7 +8,7 @@ use tidegate_proto::v1::{
 };
 use tidegate_routing::{EndpointId, EndpointIndex, News, Observations, Timestamp};
 
-use crate::active_config::state::RoutingState;
+use super::Routing;
 
 /// Reports on their way.
 pub(super) struct Reports {
@@ -55,14 +55,13 @@ impl Reports {
     }
 
     /// The next report. An empty one goes out once a second, to say that this edge is there.
-    pub(super) fn next(&mut self, state: &RoutingState, confidence: u32, suspect: bool, now: Timestamp) -> Option<HealthReport> {
+    pub(super) fn next(&mut self, routing: Routing<'_>, confidence: u32, suspect: bool, now: Timestamp) -> Option<HealthReport> {
         if self.unacknowledged.len() >= MOST_UNACKNOWLEDGED {
             return None;
         }
-        let count = u32::try_from(state.snapshot.endpoints().len()).unwrap_or(u32::MAX);
-        let cells: Vec<ReportCell> = (0..count).map(EndpointIndex::new).filter_map(|index| cell_of(state, index)).collect();
-        let evidence = state.health.take_breaker_reports(&state.snapshot, now);
-        let timed_out: Vec<u64> = state.health.take_timed_out().iter().map(|request| request.0).collect();
+        let cells: Vec<ReportCell> = routing.endpoints().filter_map(|(index, _)| cell_of(routing, index)).collect();
+        let evidence = routing.health.take_breaker_reports(routing.snapshot, now);
+        let timed_out: Vec<u64> = routing.health.take_timed_out().iter().map(|request| request.0).collect();
         let is_empty =
             cells.is_empty() && evidence.is_empty() && timed_out.is_empty() && self.quality.is_empty() && self.observations.is_empty();
         if is_empty && self.sent.is_some_and(|sent| now.since(sent) < HEARTBEAT) {
@@ -79,15 +78,7 @@ impl Reports {
             confidence,
             suspect,
             cells,
-            credentials_out: state
-                .credentials_out(now)
-                .take(MOST_CREDENTIALS)
-                .map(|out| CredentialOut {
-                    provider: out.provider.into(),
-                    credential: out.credential.into(),
-                    reason: out.reason.as_str().into(),
-                })
-                .collect(),
+            credentials_out: credentials_out(routing, now).take(MOST_CREDENTIALS).collect(),
             rejections: self.rejections.clone(),
             quality: std::mem::take(&mut self.quality),
             missed: std::mem::take(&mut self.missed),
@@ -134,10 +125,20 @@ impl Reports {
     }
 }
 
-fn cell_of(state: &RoutingState, index: EndpointIndex) -> Option<ReportCell> {
-    let cell = ReportCell::of(state.endpoint(index).id(), &state.health.take_increment(index)?, state.health.in_flight(index));
-    let model = if cell.timings.is_empty() { 0 } else { state.health.ids_of(&state.snapshot, index).model };
-    Some(ReportCell { model, round_trip_ms: state.health.round_trip(index).into(), ..cell })
+fn cell_of(routing: Routing<'_>, index: EndpointIndex) -> Option<ReportCell> {
+    let cell =
+        ReportCell::of(routing.snapshot.endpoint(index).id(), &routing.health.take_increment(index)?, routing.health.in_flight(index));
+    let model = if cell.timings.is_empty() { 0 } else { routing.health.ids_of(routing.snapshot, index).model };
+    Some(ReportCell { model, round_trip_ms: routing.health.round_trip(index).into(), ..cell })
+}
+
+fn credentials_out(routing: Routing<'_>, now: Timestamp) -> impl Iterator<Item = CredentialOut> {
+    routing.snapshot.providers().iter().flat_map(move |provider| {
+        provider.credentials().filter_map(move |(index, credential)| {
+            let reason = routing.health.credential_view(index, now).reason?;
+            Some(CredentialOut { provider: provider.slug().into(), credential: credential.name().into(), reason: reason.as_str().into() })
+        })
+    })
 }
 
 fn millis(span: Duration) -> u32 {

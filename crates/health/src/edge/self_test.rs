@@ -5,8 +5,8 @@ use std::collections::{HashMap, VecDeque};
 use tidegate_proto::v1::{HealthReport, HostCheck, ReportCell};
 use tidegate_routing::{EndpointId, ProviderIndex, SelfTest, SelfVerdict, Sight, Timestamp};
 
-use crate::active_config::state::RoutingState;
-use crate::health::region_health::RegionHealth;
+use super::Routing;
+use super::region_health::RegionHealth;
 
 /// Samples and failures by second and provider.
 pub(super) struct SelfCheck {
@@ -32,9 +32,9 @@ impl SelfCheck {
     }
 
     /// Counts what is reported. A failure to connect counts double: it speaks of this edge's network more than any other.
-    pub(super) fn count(&mut self, report: &HealthReport, state: &RoutingState, now: Timestamp) {
-        if self.revision != state.snapshot.revision() {
-            self.revision = state.snapshot.revision();
+    pub(super) fn count(&mut self, report: &HealthReport, routing: Routing<'_>, now: Timestamp) {
+        if self.revision != routing.snapshot.revision() {
+            self.revision = routing.snapshot.revision();
             self.seconds.clear();
         }
         let second = now.micros() / 1_000_000;
@@ -46,9 +46,9 @@ impl SelfCheck {
         }
         let Some((_, totals)) = self.seconds.back_mut() else { return };
         for cell in &report.cells {
-            let Some(index) = state.endpoint_in_mesh(EndpointId(cell.endpoint)) else { continue };
+            let Some(index) = routing.health.endpoint_known_as(EndpointId(cell.endpoint)) else { continue };
             let (samples, failed) = weighed(cell);
-            let sum = totals.entry(state.endpoint(index).provider()).or_default();
+            let sum = totals.entry(routing.snapshot.endpoint(index).provider()).or_default();
             sum.0 += samples;
             sum.1 += failed;
         }
@@ -61,7 +61,7 @@ impl SelfCheck {
     }
 
     /// Judges again.
-    pub(super) fn step(&mut self, region: &RegionHealth, state: &RoutingState, now: Timestamp) -> SelfVerdict {
+    pub(super) fn step(&mut self, region: &RegionHealth, routing: Routing<'_>, now: Timestamp) -> SelfVerdict {
         let second = now.micros() / 1_000_000;
         let mut own: HashMap<ProviderIndex, Sight> = HashMap::new();
         for (_, totals) in self.seconds.iter().filter(|(of, _)| of + WINDOW_SECONDS > second) {
@@ -71,7 +71,7 @@ impl SelfCheck {
                 sight.failed += failed;
             }
         }
-        let (active, suspects) = region.look_at_providers(state, &mut own, now);
+        let (active, suspects) = region.look_at_providers(routing, &mut own, now);
         self.verdict = self.test.step(own, active, suspects, now);
         self.verdict
     }

@@ -2,26 +2,23 @@
 
 use std::collections::{BTreeSet, HashMap, VecDeque};
 
-use parking_lot::Mutex;
-use tidegate_admin::read::{ByWindow, RegionFault};
-use tidegate_health::record::{
-    Archive, Configured, Doubt, History, Recorder, SETTLED_AFTER, StateTimes, UptimeCounts, newest_minute, watched_count, watched_id,
+use crate::record::{
+    Archive, Configured, Doubt, History, Recorder, RegionFault, SETTLED_AFTER, StateTimes, UptimeCounts, watched_count, watched_id,
 };
+use parking_lot::Mutex;
 use tidegate_proto::v1::{Diagnosis, HostCheck, MissedMinute};
-use tidegate_routing::{EndpointId, EndpointIndex, Observations, ObservedState, Sign, Status, Timestamp, UptimeWindow};
-use tidegate_runtime::Clock;
+use tidegate_routing::{EndpointId, EndpointIndex, Observations, ObservedState, Status, Timestamp, UptimeWindow};
 
-use crate::active_config::state::RoutingState;
-use crate::health::missed_minutes::MissedMinutes;
-use crate::health::region_health::RegionHealth;
-use crate::metrics::Metrics;
+use super::Routing;
+use super::missed_minutes::MissedMinutes;
+use super::region_health::RegionHealth;
 
 /// A fault of the region that returns within so many seconds is the same one.
-pub(crate) const SAME_FAULT: u64 = 20;
+pub const SAME_FAULT: u64 = 20;
 
 /// Its lock is taken once a second, when operators look, and by a request only if it has failed.
 #[derive(Default)]
-pub(crate) struct Uptime(Mutex<Records>);
+pub struct Uptime(Mutex<Records>);
 
 #[derive(Default)]
 struct Records {
@@ -49,50 +46,56 @@ struct Counter {
     own: StateTimes,
 }
 
-/// This edge's record, and the region's, which goes first.
+/// This edge's record and the region's, which goes first, at one moment.
 #[derive(Clone, Copy)]
-pub(crate) struct UptimeView<'a> {
-    pub(crate) own: &'a Uptime,
-    pub(crate) region: &'a RegionHealth,
-    pub(crate) region_name: &'a str,
-    pub(crate) is_in_mesh: bool,
-    pub(crate) clock: &'a Clock,
+pub struct UptimeView<'a> {
+    /// This edge's record.
+    pub own: &'a Uptime,
+    /// What its control node says.
+    pub region: &'a RegionHealth,
+    /// The name of its region.
+    pub region_name: &'a str,
+    /// Whether it has control nodes.
+    pub is_in_mesh: bool,
+    /// The moment, by the clock of routing.
+    pub now: Timestamp,
+    /// The same in Unix microseconds.
+    pub unix_micros: u64,
 }
 
 impl UptimeView<'_> {
-    fn now(self) -> Timestamp {
-        Timestamp(self.clock.micros())
+    pub(super) fn unix_seconds(self) -> u64 {
+        self.unix_micros / 1_000_000
     }
 
-    /// Takes in what attempts have shown since the last call.
-    pub(crate) fn update(self, state: &RoutingState, metrics: &Metrics) {
+    /// Takes in what attempts have shown since the last call, and shows it to `on_taken`.
+    pub fn update(self, routing: Routing<'_>, mut on_taken: impl FnMut(EndpointIndex, &Observations)) {
         let records = &mut *self.own.0.lock();
-        let ahead = (self.clock.unix_micros().saturating_sub(self.clock.micros()) / 1_000_000).cast_signed();
-        let second = self.clock.unix_seconds();
-        let endpoints = || (0..).map(EndpointIndex::new).zip(state.targets());
-        for (index, target) in endpoints() {
-            let Some(mut observations) = state.health.take_observations(index) else { continue };
-            let id = state.endpoint(index).id();
+        let ahead = (self.unix_micros.saturating_sub(self.now.micros()) / 1_000_000).cast_signed();
+        let second = self.unix_seconds();
+        for (index, endpoint) in routing.endpoints() {
+            let Some(mut observations) = routing.health.take_observations(index) else { continue };
+            let id = endpoint.id();
             observations.shift(ahead);
-            count_probes(&observations, &target.provider.info.slug, metrics);
+            on_taken(index, &observations);
             records.recorder.add(id, &observations);
             if self.is_in_mesh {
                 records.unreported.push_back((second, id, observations));
-            } else if let Some(increment) = state.health.take_increment(index) {
+            } else if let Some(increment) = routing.health.take_increment(index) {
                 records.recorder.add_first_tokens(id, &increment.first_token);
             }
         }
         records.unreported.retain(|(taken, ..)| taken.abs_diff(second) < SETTLED_AFTER);
-        let mut configured = endpoints().map(|(index, target)| Configured {
-            id: state.endpoint(index).id(),
-            name: &target.name,
-            provider: &target.provider.info.slug,
-            is_drained: state.endpoint(index).drained,
-            is_slow: state.health.is_slow(index),
-            is_failing: state.health.is_failing(index, self.now()),
+        let mut configured = routing.endpoints().map(|(index, endpoint)| Configured {
+            id: endpoint.id(),
+            name: &endpoint.name,
+            provider: routing.provider_slug(index),
+            is_drained: endpoint.drained,
+            is_slow: routing.health.is_slow(index),
+            is_failing: routing.health.is_failing(index, self.now),
             is_down_elsewhere: false,
         });
-        if self.region.may_lack_observations(self.now()) {
+        if self.region.may_lack_observations(self.now) {
             records.missed.note_unheard(second / 60);
         }
         records.recorder.set_checks(records.checks.clone(), &[], second);
@@ -110,31 +113,31 @@ impl UptimeView<'_> {
                 records.missed.keep(minute, counts);
             }
         }
-        records.diagnoses = self.region.reach(self.now()).map_or_else(|| records.recorder.diagnoses(), |(reach, _)| reach.diagnoses);
+        records.diagnoses = self.region.reach(self.now).map_or_else(|| records.recorder.diagnoses(), |(reach, _)| reach.diagnoses);
         if let Some(mut fault) = RegionFault::of(&records.diagnoses) {
             let earlier = records.fault.take().filter(|(_, at)| second <= at + SAME_FAULT).map(|(earlier, _)| earlier.providers);
             fault.providers =
                 fault.providers.into_iter().chain(earlier.into_iter().flatten()).collect::<BTreeSet<_>>().into_iter().collect();
             records.fault = Some((fault, second));
         }
-        records.count(self.region.take_state_times(self.now()));
+        records.count(self.region.take_state_times(self.now));
     }
 
     /// Routing acts on the states that this edge shows.
-    pub(crate) fn tell_routing(self, state: &RoutingState) {
+    pub(super) fn tell_routing(self, routing: Routing<'_>) {
         let mut out = Vec::new();
-        for (index, endpoint) in (0..).map(EndpointIndex::new).zip(state.snapshot.endpoints()) {
+        for (index, endpoint) in routing.endpoints() {
             let status = self.status(endpoint.id());
-            state.health.set_status(index, &status, self.now());
+            routing.health.set_status(index, &status, self.now);
             out.extend(status.is_out().then_some(endpoint.id()));
         }
         self.own.0.lock().out = out;
     }
 
     /// The present state of an endpoint.
-    pub(crate) fn status(self, endpoint: EndpointId) -> Status {
+    pub fn status(self, endpoint: EndpointId) -> Status {
         let own = self.own.0.lock().recorder.status(endpoint);
-        let of_region = self.region.status(endpoint, self.now());
+        let of_region = self.region.status(endpoint, self.now);
         // This edge's own routing may leave an endpoint that works for the others.
         let of_region = of_region.filter(|status| match own.state {
             ObservedState::Degraded => status.is_out() || status.state == ObservedState::Drained,
@@ -144,92 +147,95 @@ impl UptimeView<'_> {
     }
 
     /// The time of an endpoint or a provider in each state.
-    pub(crate) fn times(self, id: EndpointId) -> StateTimes {
+    pub fn times(self, id: EndpointId) -> StateTimes {
         let records = self.own.0.lock();
         records.counters.get(&id).map_or_else(|| records.recorder.times(id), |counter| counter.shown)
     }
 
-    /// The uptime and the coverage of an endpoint or a provider in this region.
-    pub(crate) fn windows(self, id: EndpointId, provider: &str) -> (ByWindow, ByWindow) {
-        let second = self.clock.unix_seconds();
+    /// What counts for the uptime of an endpoint or a provider in this region, by [`UptimeWindow`].
+    pub fn windows(self, id: EndpointId, provider: &str) -> [UptimeCounts; UptimeWindow::ALL.len()] {
+        let second = self.unix_seconds();
         let agreed = self.region.summaries(id, provider).into_iter().find(|one| one.region == self.region_name);
         let agreed = agreed.map(|one| one.counts).unwrap_or_default();
-        let is_current = !self.region.has_fallen_silent(self.now());
+        let is_current = !self.region.has_fallen_silent(self.now);
         let records = self.own.0.lock();
         let unrecorded = records.recorder.unrecorded(id);
-        let counts = UptimeWindow::ALL.map(|window| {
+        UptimeWindow::ALL.map(|window| {
             let is_long = matches!(window, UptimeWindow::Day | UptimeWindow::Month);
             Some(agreed[window as usize]).filter(|agreed| agreed.uptime().is_some() && (is_current || is_long)).unwrap_or_else(|| {
                 let sum = |id| records.histories.get(&id).map(|history| history.sum(window, second / 60)).unwrap_or_default();
                 let (own, watched) = (sum(id), sum(watched_id(provider)).up);
                 UptimeCounts { up: own.up + unrecorded.up, down: own.down + unrecorded.down, watched: watched + unrecorded.watched, ..own }
             })
-        });
-        ByWindow::uptime_and_coverage(&counts, newest_minute(second))
+        })
     }
 
     /// What this edge is to probe.
-    pub(crate) fn doubts(self) -> Vec<Doubt> {
-        let of_region = self.region.doubts(self.now()).filter(|_| !self.region.may_lack_observations(self.now()));
+    pub fn doubts(self) -> Vec<Doubt> {
+        let of_region = self.region.doubts(self.now).filter(|_| !self.region.may_lack_observations(self.now));
         of_region.unwrap_or_else(|| self.own.0.lock().recorder.doubts())
     }
 
     /// The slugs of the providers that have an endpoint in doubt or out.
-    pub(crate) fn troubled_providers(self, state: &RoutingState) -> BTreeSet<String> {
+    pub fn troubled_providers(self, routing: Routing<'_>) -> BTreeSet<String> {
         let mut doubts = self.doubts();
         let own = self.own.0.lock();
         doubts.extend(own.recorder.doubts());
         let in_doubt = doubts.iter().map(|doubt| doubt.endpoint).chain(own.out.iter().copied());
-        in_doubt.filter_map(|id| Some(state.target(state.endpoint_in_mesh(id)?).provider.info.slug.clone())).collect()
+        in_doubt.filter_map(|id| Some(routing.provider_slug(routing.health.endpoint_known_as(id)?).to_owned())).collect()
     }
 
     /// The fault of the whole region, if there has been one within so many seconds.
-    pub(crate) fn fault_within(self, seconds: u64) -> Option<RegionFault> {
+    pub fn fault_within(self, seconds: u64) -> Option<RegionFault> {
         let records = self.own.0.lock();
-        records.fault.as_ref().filter(|(_, at)| self.clock.unix_seconds() <= at + seconds).map(|(fault, _)| fault.clone())
+        records.fault.as_ref().filter(|(_, at)| self.unix_seconds() <= at + seconds).map(|(fault, _)| fault.clone())
     }
 
     /// The minutes in which the region was not heard, once it is heard again.
-    pub(crate) fn take_missed(self) -> Vec<MissedMinute> {
-        if self.region.has_fallen_silent(self.now()) { Vec::new() } else { self.own.0.lock().missed.take() }
+    pub(super) fn take_missed(self) -> Vec<MissedMinute> {
+        if self.region.has_fallen_silent(self.now) { Vec::new() } else { self.own.0.lock().missed.take() }
     }
 }
 
 impl Uptime {
     /// As much as one report takes, oldest first.
-    pub(crate) fn take_unreported(&self) -> Vec<(EndpointId, Observations)> {
+    pub(super) fn take_unreported(&self) -> Vec<(EndpointId, Observations)> {
         let unreported = &mut self.0.lock().unreported;
         unreported.drain(..unreported.len().min(MOST_REPORTED)).map(|(_, id, observations)| (id, observations)).collect()
     }
 
-    pub(crate) fn set_checks(&self, checks: Vec<HostCheck>) {
+    /// Takes a round of checks of the providers' hosts.
+    pub fn set_checks(&self, checks: Vec<HostCheck>) {
         self.0.lock().checks = checks;
     }
 
-    pub(crate) fn checks(&self) -> Vec<HostCheck> {
+    /// The last round.
+    pub fn checks(&self) -> Vec<HostCheck> {
         self.0.lock().checks.clone()
     }
 
     /// Why providers cannot be reached now.
-    pub(crate) fn diagnoses(&self) -> Vec<Diagnosis> {
+    pub fn diagnoses(&self) -> Vec<Diagnosis> {
         self.0.lock().diagnoses.clone()
     }
 
     /// What those have in common.
-    pub(crate) fn fault(&self) -> Option<RegionFault> {
+    pub fn fault(&self) -> Option<RegionFault> {
         RegionFault::of(&self.0.lock().diagnoses)
     }
 
-    pub(crate) fn history(&self, id: EndpointId) -> History {
+    /// The minutes and hours of an endpoint or a provider.
+    pub fn history(&self, id: EndpointId) -> History {
         self.0.lock().histories.get(&id).cloned().unwrap_or_default()
     }
 
-    pub(crate) fn archive(&self) -> Archive {
+    /// What reports are made of.
+    pub fn archive(&self) -> Archive {
         self.0.lock().archive.clone()
     }
 
     /// Continues the report of an earlier process.
-    pub(crate) fn resume(&self, archive: Archive) {
+    pub fn resume(&self, archive: Archive) {
         self.0.lock().archive = archive;
     }
 }
@@ -252,18 +258,6 @@ impl Records {
             self.counters.entry(id).or_insert_with(new).shown.add_growth(StateTimes::default(), growth);
         }
         self.counters.values_mut().for_each(|counter| counter.shown.fill(seconds.saturating_sub(lag)));
-    }
-}
-
-fn count_probes(observations: &Observations, provider: &str, metrics: &Metrics) {
-    for one in &observations.all {
-        let result = match one.sign {
-            Sign::ProbeServed => "works",
-            Sign::ProbeFailed | Sign::ProbeSilent => "fails",
-            Sign::ProbeRejected | Sign::ProbeQueued => "unanswered",
-            _ => continue,
-        };
-        (0..one.count).for_each(|_| metrics.paid_probe(provider, result));
     }
 }
 
