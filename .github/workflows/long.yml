@@ -22,7 +22,7 @@ jobs:
           - bash .ci/test rust api --whole
           - bash .ci/test mcp batches models console --whole
           - cargo test --release --locked -p tidegate-quality --test simulation -- --ignored
-          - cargo test --release --locked -p tidegate-health --test scoreboard -- --ignored --nocapture --exact scoreboard
+          - cargo test --release --locked -p tidegate-health --test simulation -- --ignored --nocapture --exact scoreboard::scoreboard
           - cargo test --locked -p tidegate --test integration -- --ignored two_minutes_down_of_five
           - bash .ci/test builds --whole
           - bash .ci/test regions --whole

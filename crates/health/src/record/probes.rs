@@ -25,6 +25,9 @@ pub struct Doubt {
 pub struct ProbeSchedule(BTreeMap<EndpointId, u64>);
 
 impl ProbeSchedule {
+    /// The probes that one edge may have running: enough for 30 endpoints that hang.
+    pub const MOST_AT_ONCE: usize = 64;
+
     /// Keeps the doubts that are to be probed now, at most `room`. A probe that hangs does not delay the next.
     pub fn keep_due(&mut self, doubts: &mut Vec<Doubt>, room: usize, now: u64) {
         self.0.retain(|_, last| last.abs_diff(now) < LONGEST_INTERVAL);

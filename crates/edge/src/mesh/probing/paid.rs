@@ -45,7 +45,7 @@ impl Paid {
     pub(super) fn probe_doubts(&mut self, shared: &Shared, workers: &Workers, state: &Arc<RoutingState>) -> Vec<EndpointIndex> {
         while self.running.try_join_next().is_some() {}
         let mut doubts = shared.uptime().doubts();
-        self.schedule.keep_due(&mut doubts, MOST_AT_ONCE.saturating_sub(self.running.len()), shared.clock.unix_seconds());
+        self.schedule.keep_due(&mut doubts, ProbeSchedule::MOST_AT_ONCE.saturating_sub(self.running.len()), shared.clock.unix_seconds());
         let due = doubts.iter().filter_map(|doubt| Some((state.endpoint_in_mesh(doubt.endpoint)?, doubt.route)));
         due.inspect(|(endpoint, route)| self.send(workers, state, *endpoint, *route)).map(|(endpoint, _)| endpoint).collect()
     }
@@ -191,8 +191,6 @@ async fn request(
 
 /// Label in metrics for a probe that was not sent.
 const HELD_BACK: &str = "held_back";
-/// Enough for 30 endpoints that hang.
-const MOST_AT_ONCE: usize = 64;
 /// The least that the Responses API takes.
 const MAX_OUTPUT_TOKENS: u32 = 16;
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::clients::{Gateway, run};
 use super::envoy::Envoy;
 use super::oracle::Oracle;
-use super::providers::Fault;
+use super::providers::{Fault, Providers};
 use super::released::{self, FIGURES};
 use super::score::Score;
 use super::tidegate::{Deployment, Tidegate};
@@ -29,15 +29,17 @@ impl Row {
 
     pub(super) fn of(workload: Workload, fault: Fault, seeds: u64) -> Row {
         let requests: Vec<_> = (1..=seeds).map(|seed| workload.requests(seed)).collect();
-        let scores = |new: &dyn Fn() -> Box<dyn Gateway>| requests.iter().map(|all| run(&mut *new(), workload, fault, all)).collect();
+        let scores = |new: &dyn Fn(u64) -> Box<dyn Gateway>| {
+            requests.iter().zip(1..).map(|(all, seed)| run(&mut *new(seed), workload, fault, all)).collect()
+        };
         Row {
             workload,
             fault,
-            mesh: scores(&|| Box::new(Tidegate::new(workload, fault, Deployment::Mesh))),
-            standalone: scores(&|| Box::new(Tidegate::new(workload, fault, Deployment::Standalone))),
-            envoy: scores(&|| Box::new(Envoy::new(workload, None))),
-            envoy_with_timeout: scores(&|| Box::new(Envoy::new(workload, Some(PER_TRY_TIMEOUT)))),
-            oracle: scores(&|| Box::new(Oracle::new(workload, fault))),
+            mesh: scores(&|seed| Box::new(Tidegate::new(workload, Providers::new(workload, fault), Deployment::Mesh, seed))),
+            standalone: scores(&|seed| Box::new(Tidegate::new(workload, Providers::new(workload, fault), Deployment::Standalone, seed))),
+            envoy: scores(&|_| Box::new(Envoy::new(workload, None))),
+            envoy_with_timeout: scores(&|_| Box::new(Envoy::new(workload, Some(PER_TRY_TIMEOUT)))),
+            oracle: scores(&|_| Box::new(Oracle::new(workload, fault))),
         }
     }
 

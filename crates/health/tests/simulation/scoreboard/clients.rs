@@ -13,6 +13,9 @@ use super::workload::{EDGES_PER_REGION, FAULT, Request, SPEED, Workload};
 
 /// The decisions of all edges of one product. Requests are named by their position.
 pub(super) trait Gateway {
+    /// Called before each event.
+    fn catch_up(&mut self, _now: Timestamp) {}
+
     /// Called 4 times a second.
     fn tick(&mut self, _now: Timestamp) {}
 
@@ -79,21 +82,41 @@ struct Run<'a> {
     /// The provider that last served each conversation.
     served_by: HashMap<u64, usize>,
     score: Score,
+    losses: Vec<Loss>,
+}
+
+/// What one scored call has lost, with its SDK's retries.
+pub(super) struct Loss {
+    pub(super) called_at: f64,
+    pub(super) seconds: f64,
+    pub(super) has_failed: bool,
+}
+
+pub(super) struct Finished {
+    score: Score,
+    pub(super) losses: Vec<Loss>,
+    /// See [`Providers::first_met`].
+    pub(super) first_met: Option<f64>,
 }
 
 pub(super) fn run(gateway: &mut dyn Gateway, workload: Workload, fault: Fault, requests: &[Request]) -> Score {
+    run_with(gateway, workload, Providers::new(workload, fault), requests).score
+}
+
+pub(super) fn run_with(gateway: &mut dyn Gateway, workload: Workload, providers: Providers, requests: &[Request]) -> Finished {
     let arrivals = requests.iter().enumerate().map(|(id, request)| (time(request.at), Event::Arrive, id, 0));
     let ticks = (4..4 * (workload.end() + 120.0) as u32).map(|quarter| (time(f64::from(quarter) / 4.0), Event::Tick, 0, 0));
     let mut run = Run {
         gateway,
         workload,
         requests: requests.to_vec(),
-        providers: Providers::new(workload, fault),
+        providers,
         attempts: vec![Vec::new(); requests.len()],
         waiting: HashMap::new(),
         events: arrivals.chain(ticks).map(Reverse).collect(),
         served_by: HashMap::new(),
         score: Score::default(),
+        losses: Vec::new(),
     };
     while let Some(Reverse((now, event, id, number))) = run.events.pop() {
         match (event, run.attempts[id].get(number).copied().flatten()) {
@@ -103,11 +126,12 @@ pub(super) fn run(gateway: &mut dyn Gateway, workload: Workload, fault: Fault, r
             (_, None) => {}
         }
     }
-    run.score
+    Finished { score: run.score, losses: run.losses, first_met: run.providers.first_met }
 }
 
 impl Run<'_> {
     fn tick(&mut self, now: Timestamp) {
+        self.gateway.catch_up(now);
         self.gateway.tick(now);
         if self.is_late_in_fault(seconds(now)) {
             self.score.shown_unwell.count(matches!(self.gateway.shown(0, 0).0, ObservedState::Degraded | ObservedState::Down));
@@ -133,8 +157,9 @@ impl Run<'_> {
     }
 
     fn arrive(&mut self, id: usize, now: Timestamp) {
+        self.gateway.catch_up(now);
         let request = &self.requests[id];
-        if request.waits_its_turn {
+        if request.waits_its_turn && request.tries == 0 {
             if let Some(turns) = self.waiting.get_mut(&request.conversation) {
                 return turns.push_back(id);
             }
@@ -219,6 +244,7 @@ impl Run<'_> {
     }
 
     fn advance(&mut self, id: usize, attempt: Attempt, event: Event, now: Timestamp) {
+        self.gateway.catch_up(now);
         let (pause_from, pause_to) = attempt.behavior.pause;
         match event {
             Event::FirstToken => {
@@ -231,7 +257,9 @@ impl Run<'_> {
             Event::CheckStart | Event::Heard if attempt.is_streaming => {}
             Event::Heard => {
                 self.gateway.heard((id, attempt.number), now);
-                self.events.push(Reverse((now + PING_EVERY, event, id, attempt.number)));
+                if attempt.behavior.pings {
+                    self.events.push(Reverse((now + PING_EVERY, event, id, attempt.number)));
+                }
             }
             Event::CheckStart | Event::CheckStream => {
                 let is_silent = (pause_from..pause_to).contains(&now.since(attempt.started).as_secs_f64());
@@ -276,7 +304,11 @@ impl Run<'_> {
         let score = if is_scored(&request) { &mut self.score } else { &mut unscored };
         score.bill += dollars;
         if end == AttemptEnd::Success {
-            score.seconds_lost += (seconds(attempt.started) - request.called_at).max(0.0) + behavior.delay;
+            let lost = (seconds(attempt.started) - request.called_at).max(0.0) + behavior.delay;
+            score.seconds_lost += lost;
+            if is_scored(&request) {
+                self.losses.push(Loss { called_at: request.called_at, seconds: lost, has_failed: false });
+            }
             score.dollars_wasted += behavior.missed_cache_dollars;
             if let Some(before) = self.served_by.insert(request.conversation, attempt.provider) {
                 score.moved.count(before != attempt.provider);
@@ -304,7 +336,9 @@ impl Run<'_> {
         self.next_turn(request.conversation, now);
         if is_scored(request) {
             self.score.failed += 1.0;
-            self.score.seconds_lost += seconds(now) - request.called_at;
+            let lost = seconds(now) - request.called_at;
+            self.score.seconds_lost += lost;
+            self.losses.push(Loss { called_at: request.called_at, seconds: lost, has_failed: true });
         }
     }
 

@@ -18,7 +18,7 @@ pub(crate) fn each_seed(usual: u64, mut run: impl FnMut(u64)) {
             // The test harness names a test's thread after the test.
             let thread = std::thread::current();
             let test = thread.name().expect("called on the thread of a test");
-            eprintln!("replay: TIDEGATE_SEED={seed} cargo test -p tidegate-control --lib -- --exact {test}");
+            eprintln!("replay: TIDEGATE_SEED={seed} cargo test --workspace --test simulation -- --exact {test}");
             resume_unwind(panic);
         }
     }

@@ -2,8 +2,8 @@
 
 use tidegate_routing::{AttemptEnd, MeasuredBy};
 
-use super::seeds::each_seed;
 use super::world::{Fault, Shape, World};
+use crate::seeds::each_seed;
 
 const EDGES: usize = 6;
 
@@ -35,7 +35,7 @@ fn clients_hardly_notice_a_provider_fault() {
             [(1.0, AttemptEnd::Server(500)), (0.6, AttemptEnd::Server(502)), (1.0, AttemptEnd::Connect), (0.7, AttemptEnd::Overloaded)];
         for (probability, end) in kinds {
             let mut world = world(3, seed);
-            world.faults.push(Fault { until_ms: 60_000, end, ..Fault::of(0, 10_000, probability) });
+            world.faults.all.push(Fault { until_ms: 60_000, end, ..Fault::of(0, 10_000, probability) });
             world.run_until(60_000, |_| false);
             let ratio = failed(&world, 12, 60);
             assert!(ratio < 0.01, "{end:?}: {ratio} of requests failed after the first two seconds");
@@ -51,7 +51,7 @@ fn clients_hardly_notice_a_provider_fault() {
 fn a_slow_endpoint_loses_its_clients_without_being_ejected() {
     each_seed(4, |seed| {
         let mut world = world(3, seed);
-        world.faults.push(Fault { slower: 10, ..Fault::of(0, 40_000, 0.0) });
+        world.faults.all.push(Fault { slower: 10, ..Fault::of(0, 40_000, 0.0) });
         let out = world.run_until(80_000, |world| (0..EDGES).any(|edge| world.is_down(0, edge, 0)));
         assert!(!out, "slow is not broken");
         let before = share(&world, 20, 40);
@@ -68,11 +68,11 @@ fn a_region_without_traffic_starts_from_what_another_has_measured_until_it_knows
     each_seed(2, |seed| {
         let mut world = World::new(Shape { regions: 2, edges: 2, endpoints: 3, ..Shape::default() }, seed);
         world.silence(1);
-        world.faults.push(Fault { slower: 2, region: Some(0), ..Fault::of(0, 0, 0.0) });
+        world.faults.all.push(Fault { slower: 2, region: Some(0), ..Fault::of(0, 0, 0.0) });
         world.run_until(60_000, |_| false);
         assert!(share(&world, 40, 60) < 0.15, "{}", share(&world, 40, 60));
         assert_eq!([0, 1].map(|region| world.pace(region, 0)), [(3, MeasuredBy::Region), (3, MeasuredBy::OtherRegions)]);
-        world.regions[1].edges.iter_mut().for_each(|edge| edge.next_request_ms = 60_000.0);
+        world.resume(1);
         world.run_until(240_000, |_| false);
         assert_eq!([0, 1].map(|region| world.pace(region, 0).0), [3, 0]);
     });
@@ -82,7 +82,7 @@ fn a_region_without_traffic_starts_from_what_another_has_measured_until_it_knows
 fn bursts_of_429_eject_nobody_and_reach_no_client() {
     each_seed(4, |seed| {
         let mut world = world(3, seed);
-        world.faults.push(Fault { end: AttemptEnd::RateLimited, period_ms: Some(3_000), ..Fault::of(0, 5_000, 0.9) });
+        world.faults.all.push(Fault { end: AttemptEnd::RateLimited, period_ms: Some(3_000), ..Fault::of(0, 5_000, 0.9) });
         let out = world.run_until(60_000, |world| (0..EDGES).any(|edge| world.is_down(0, edge, 0) || world.is_open(0, edge, 0)));
         assert!(!out, "a 429 is no failure of the endpoint: out at {} ms", world.now_ms);
         assert!(failed(&world, 5, 60) < 0.01, "{}", failed(&world, 5, 60));
@@ -96,7 +96,7 @@ fn an_endpoint_that_cuts_responses_off_is_avoided_soon() {
     let mut count = 0.0;
     each_seed(4, |seed| {
         let mut world = world(3, seed);
-        world.faults.push(Fault { end: AttemptEnd::Cut, ..Fault::of(0, 10_000, 1.0) });
+        world.faults.all.push(Fault { end: AttemptEnd::Cut, ..Fault::of(0, 10_000, 1.0) });
         world.run_until(70_000, |_| false);
         let ratio = failed(&world, 12, 70);
         // A dozen of 1,400: one seed has its luck.
@@ -111,7 +111,7 @@ fn an_endpoint_that_cuts_responses_off_is_avoided_soon() {
 fn a_flapping_endpoint_gets_few_requests() {
     each_seed(3, |seed| {
         let mut world = world(3, seed);
-        world.faults.push(Fault { period_ms: Some(5_000), ..Fault::of(0, 10_000, 1.0) });
+        world.faults.all.push(Fault { period_ms: Some(5_000), ..Fault::of(0, 10_000, 1.0) });
         world.run_until(130_000, |_| false);
         assert!(failed(&world, 12, 130) < 0.01, "{}", failed(&world, 12, 130));
         // It works half of the time: its fair share would be a third, and it never gets through a ramp.
@@ -126,7 +126,7 @@ fn an_endpoint_that_recovers_slowly_costs_clients_nothing() {
     each_seed(4, |seed| {
         let mut world = world(3, seed);
         for (from, until, probability) in [(10, 30, 1.0), (30, 45, 0.7), (45, 60, 0.4), (60, 75, 0.15)] {
-            world.faults.push(Fault { until_ms: until * 1_000, ..Fault::of(0, from * 1_000, probability) });
+            world.faults.all.push(Fault { until_ms: until * 1_000, ..Fault::of(0, from * 1_000, probability) });
         }
         world.run_until(75_000, |_| false);
         assert!(failed(&world, 12, 75) < 0.01, "{}", failed(&world, 12, 75));
@@ -142,12 +142,12 @@ fn an_endpoint_that_comes_back_gets_no_more_than_its_ramp() {
     let mut sums = [(0_u32, 0_u32); 30];
     each_seed(6, |seed| {
         let mut world = World::new(Shape { edges: 20, endpoints: 3, rate: 4.0, ..Shape::default() }, seed);
-        world.faults.push(Fault::of(0, 10_000, 1.0));
+        world.faults.all.push(Fault::of(0, 10_000, 1.0));
         // If the breaker opens after few errors, this takes two probes.
         assert!(world.run_until(30_000, |world| world.is_down(0, 0, 0)), "it was never out");
         // Edges take the state over once a second.
         world.run_until(world.now_ms + 5_000, |_| false);
-        world.faults.clear();
+        world.faults.all.clear();
         assert!(world.run_until(100_000, |world| !world.is_down(0, 0, 0)), "it never came back");
         let back = world.now_ms / 1_000 + 1;
         world.run_until((back + 30) * 1_000, |_| false);

@@ -60,6 +60,8 @@ pub(super) enum Workload {
     EqualAgents,
     /// EqualChat, with each provider in another region.
     Deployments,
+    /// The frame of the runs of `incidents`, which draws their requests.
+    Drawn,
 }
 
 /// Times are in seconds. A request takes equally long at every healthy provider.
@@ -68,6 +70,11 @@ pub(super) struct Request {
     pub(super) at: f64,
     pub(super) edge: usize,
     pub(super) model: usize,
+    /// Routing keeps some measurements apart by this number.
+    pub(super) api: u8,
+    pub(super) is_embedding: bool,
+    /// It may use only so many, from the cheapest on.
+    pub(super) providers: usize,
     pub(super) tenant: u64,
     pub(super) conversation: u64,
     /// The prompt tokens of the turn before, which a warm cache has.
@@ -118,7 +125,7 @@ impl Workload {
     pub(super) fn models(self) -> usize {
         match self {
             Workload::Chat | Workload::FreshEdges | Workload::OddTenants | Workload::Impatient | Workload::Unstreamed => 10,
-            Workload::Agents | Workload::WaitingAgents | Workload::Quiet | Workload::Standby | Workload::LateRegions => 3,
+            Workload::Agents | Workload::WaitingAgents | Workload::Quiet | Workload::Standby | Workload::LateRegions | Workload::Drawn => 3,
             Workload::Reasoning | Workload::LongResponses => 4,
             Workload::ManyModels => 60,
             _ => 1,
@@ -136,7 +143,11 @@ impl Workload {
 
     /// The second at which the fault ends.
     pub(super) fn mended(self) -> f64 {
-        FAULT + if self.has_equal_prices() { 900.0 } else { 300.0 }
+        match self {
+            Workload::Drawn => FAULT + 600.0,
+            _ if self.has_equal_prices() => FAULT + 900.0,
+            _ => FAULT + 300.0,
+        }
     }
 
     /// From this second on, the traffic should have returned.
@@ -190,6 +201,7 @@ impl Workload {
                 Workload::OddTenants if at >= FAULT && chat.tenant == 1 => requests.push(Request { timeout: 0.2, ..chat }),
                 Workload::OddTenants if at >= FAULT && chat.tenant == 2 => requests.push(Request { prompt_tokens: 120_000, ..chat }),
                 Workload::OddTenants => requests.push(chat),
+                Workload::Drawn => unreachable!("it has no requests of its own"),
             }
         }
         requests.retain(|request| request.at < self.end());
@@ -199,12 +211,15 @@ impl Workload {
 }
 
 impl Request {
-    fn chat(at: f64, model: usize, rng: &mut Rng) -> Request {
+    pub(super) fn chat(at: f64, model: usize, rng: &mut Rng) -> Request {
         let is_streamed = rng.f64() < 0.8;
         Request {
             at,
             edge: rng.usize(..EDGES),
             model,
+            api: 0,
+            is_embedding: false,
+            providers: usize::MAX,
             tenant: rng.u64(1..=5),
             conversation: rng.u64(1..),
             earlier_tokens: 0,
@@ -225,14 +240,14 @@ impl Request {
     }
 
     /// The gateway's own request for a few tokens.
-    pub(super) fn probe(edge: usize, seed: u64) -> Request {
+    pub(super) fn probe(edge: usize, model: usize, seed: u64) -> Request {
         Request {
             edge,
             prompt_tokens: 10,
             output_tokens: 8,
             pause: 0.0,
             is_streamed: true,
-            ..Request::chat(0.0, 0, &mut Rng::with_seed(seed))
+            ..Request::chat(0.0, model, &mut Rng::with_seed(seed))
         }
     }
 
@@ -252,7 +267,7 @@ fn short_call(chat: Request, rng: &mut Rng) -> Request {
 }
 
 /// Each turn arrives about 3 s after a healthy provider would have finished the one before.
-fn session(first: Request, rng: &mut Rng) -> Vec<Request> {
+pub(super) fn session(first: Request, rng: &mut Rng) -> Vec<Request> {
     let mut turns = Vec::new();
     let mut at = first.at;
     let mut earlier_tokens = 0;

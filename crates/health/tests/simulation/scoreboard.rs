@@ -2,13 +2,11 @@
 //!
 //! `docs/internals/testing.md` has the command for the whole scoreboard, and `docs/internals/routing-scoreboard.md` its results.
 
-#![expect(clippy::disallowed_methods, reason = "variables choose the runs")]
-
 mod clients;
 mod envoy;
+mod incidents;
 mod oracle;
 mod providers;
-mod record;
 mod released;
 mod row;
 mod score;

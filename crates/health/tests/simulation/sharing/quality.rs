@@ -6,8 +6,8 @@ use std::time::Duration;
 use tidegate_quality::{Action, Analysis, Check, Defect, Inspected, Report, Sample};
 use tidegate_routing::{AttemptEnd, AttemptOutcome, EndpointIndex, Intent, Next, Plan, PoorQuality};
 
-use super::seeds::each_seed;
-use super::world::{MODEL, Shape, UNIX_MS, World, at};
+use super::world::{MODEL, Shape, World, at};
+use crate::seeds::each_seed;
 
 /// The step of an edge, its report and the tick of its control node, of 250 ms each, and the way to the leader.
 const TO_LEADER_MS: u64 = 800;
@@ -15,15 +15,15 @@ const TICK_MS: u64 = 250;
 
 /// The percent of a tenant's requests that the first endpoint gives up, by what a region's node has applied.
 fn gives_up(world: &World, region: usize, tenant: &str) -> u8 {
-    let findings = Analysis::restore(world.regions[region].nodes[0].agreed.quality(), 0).directives().findings;
+    let findings = Analysis::restore(world.node(region, 0).agreed.quality(), 0).directives().findings;
     let own = findings.iter().filter(|finding| finding.tenant.as_deref().is_none_or(|only| only == tenant));
     own.map(|finding| if finding.action() == Some(Action::Demote) { 95 } else { 50 }).max().unwrap_or(0)
 }
 
 /// The endpoint that an edge without any other trouble chooses.
 fn choose(calm: &World, gives_up: u8, seed: u64) -> EndpointIndex {
-    let snapshot = &calm.snapshot;
-    let health = &calm.regions[0].edges[0].health;
+    let snapshot = &calm.mesh.snapshot;
+    let health = &calm.edge(0, 0).health;
     let now = at(0);
     let model = snapshot.model(MODEL).expect("the model");
     let poor = vec![PoorQuality { endpoint: snapshot.endpoints_of(model)[0], gives_up, misses_cache: false }];
@@ -66,12 +66,12 @@ fn an_unusable_endpoint_loses_its_traffic_within_100_conversations_and_other_reg
                 on_the_way.push_back((now_ms, sample));
             }
             let arrived = on_the_way.pop_front_if(|(at_ms, _)| *at_ms + TO_LEADER_MS <= now_ms);
-            let unix_ms = UNIX_MS + now_ms;
+            let unix_ms = world.mesh.unix_ms();
             let at_ms = arrived.as_ref().map(|(at_ms, _)| *at_ms);
             analysis.take(&Report { samples: arrived.into_iter().map(|(_, sample)| sample).collect(), ..Report::default() }, &[], unix_ms);
             analysis.tick(&[], unix_ms);
-            let changes = analysis.changes(world.log.quality().map(|(key, _)| key), unix_ms);
-            world.batcher.take_quality(changes);
+            let changes = analysis.changes(world.mesh.log.quality().map(|(key, _)| key), unix_ms);
+            world.mesh.take_quality(changes);
             let is_demoted = analysis.directives().findings.iter().any(|one| one.tenant.is_none() && one.action() == Some(Action::Demote));
             sent_ms = sent_ms.or(at_ms.filter(|_| is_demoted));
             known_ms = known_ms.or((gives_up(&world, 2, "another") == 95).then_some(now_ms + TICK_MS));

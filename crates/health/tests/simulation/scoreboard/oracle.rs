@@ -36,7 +36,7 @@ impl Gateway for Oracle {
         let avoided = (0..PROVIDERS.len())
             .filter(|provider| tried.contains(provider) || self.fault.affects(self.workload, *provider, request.edge, seconds(now)));
         let preferences =
-            Preferences { ignore: avoided.map(|provider| PROVIDERS[provider].into()).collect(), ..preferences(self.workload) };
+            Preferences { ignore: avoided.map(|provider| PROVIDERS[provider].into()).collect(), ..preferences(self.workload, request) };
         let mut plan = Plan::new(&self.snapshot, Intent { preferences: preferences.into(), ..intent(request) }).ok()?;
         let Next::Attempt(attempt) = plan.next(&self.snapshot, &self.health, now) else { return None };
         tried.push(provider_of(attempt.endpoint));

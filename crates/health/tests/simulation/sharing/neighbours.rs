@@ -1,9 +1,10 @@
 //! Tests two control nodes in a region, one of which starts during an outage. They must agree, and edges must see no stale verdict.
 
 use tidegate_proto::v1::Verdict;
+use tidegate_routing::ObservedState;
 
-use super::seeds::each_seed;
 use super::world::{Fault, Shape, World};
+use crate::seeds::each_seed;
 
 /// What was seen of two nodes.
 #[derive(Debug, Default)]
@@ -36,7 +37,8 @@ impl Watch {
 
     /// Whether it is over.
     fn look(&mut self, world: &World) -> bool {
-        let out: Vec<bool> = world.is_down_at_nodes(0, 0);
+        let out: Vec<bool> =
+            (0..2).filter(|node| world.node(0, *node).is_up).map(|node| world.state(0, node) == ObservedState::Down).collect();
         let all = out.iter().all(|out| *out);
         let any = out.iter().any(|out| *out);
         if all != any && self.seen.out_ms > 0 {
@@ -53,7 +55,7 @@ impl Watch {
         let knows = edges.clone().all(|edge| world.is_down(0, edge, 0));
         self.everybody_knew |= knows;
         self.seen.was_let_in |= self.everybody_knew && all && !knows;
-        let in_log = world.log.cell(world.id(0), "region-0").is_some_and(|(cell, _)| cell.verdict() == Verdict::Ejected);
+        let in_log = world.mesh.log.cell(world.id(0), "region-0").is_some_and(|(cell, _)| cell.verdict() == Verdict::Ejected);
         // A digest from before they agreed may still be on its way.
         let have_agreed = self.seen.out_ms > 0 && after > self.seen.out_ms + 1_000;
         if std::mem::replace(&mut self.was_out_in_log, in_log) && !in_log && have_agreed {
@@ -76,14 +78,14 @@ fn one_starts_around_a_fault(seed: u64) -> Seen {
     let late = rng.usize(0..2);
     let fault_ms = 20_000;
     let starts_ms = fault_ms - 5_500 + rng.u64(0..10_000);
-    world.faults.push(Fault { until_ms: fault_ms + 20_000, ..Fault::of(0, fault_ms, 1.0) });
+    world.faults.all.push(Fault { until_ms: fault_ms + 20_000, ..Fault::of(0, fault_ms, 1.0) });
     if rng.bool() {
         // It was not there before, or it is there again at once.
-        world.stop(0, late);
+        world.mesh.stop_node(late);
     }
     world.run_until(starts_ms, |_| false);
-    world.stop(0, late);
-    world.start(0, late);
+    world.mesh.stop_node(late);
+    world.mesh.start_node(late);
     let mut watch = Watch::new(fault_ms);
     world.run_until(fault_ms + 60_000, |world| watch.look(world));
     watch.seen
@@ -106,16 +108,16 @@ fn what_a_region_knows_outlives_its_nodes() {
         let mut rng = fastrand::Rng::with_seed(seed);
         let shape = Shape { nodes: 2, edges: rng.usize(4..12), rate: 20.0, ..Shape::default() };
         let mut world = World::new(shape, seed);
-        world.faults.push(Fault { until_ms: 75_000, ..Fault::of(0, 20_000, 1.0) });
+        world.faults.all.push(Fault { until_ms: 75_000, ..Fault::of(0, 20_000, 1.0) });
         let mut watch = Watch::new(20_000);
         let mut look = |world: &mut World, until_ms| world.run_until(until_ms, |world| watch.look(world));
         assert!(!look(&mut world, 36_000 + rng.u64(0..4_000)));
         let first = rng.usize(0..2);
         for node in [first, 1 - first] {
-            world.stop(0, node);
+            world.mesh.stop_node(node);
             let away = world.now_ms + rng.u64(0..4_000);
             assert!(!look(&mut world, away));
-            world.start(0, node);
+            world.mesh.start_node(node);
             let then = world.now_ms + rng.u64(1_500..8_000);
             assert!(!look(&mut world, then));
         }

@@ -29,6 +29,8 @@ pub(super) enum Fault {
     Errors(u32),
     /// No byte of the response ever comes.
     Hangs(u32),
+    /// Nothing comes after the response head.
+    HangsAfterHead,
     /// Nothing comes after the first token.
     Stalls(u32),
     /// The connection closes in the middle of the response.
@@ -61,10 +63,22 @@ pub(super) enum Fault {
     AllSlow,
 }
 
+/// A fault at any provider, from [`FAULT`] on.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Incident {
+    pub(super) fault: Fault,
+    pub(super) provider: usize,
+    /// `None` is all of them.
+    pub(super) model: Option<usize>,
+    pub(super) until: f64,
+}
+
 /// What a provider does with one attempt. Times are seconds from its start, and infinite for what never happens.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Behavior {
     pub(super) head: f64,
+    /// Whether it pings between its head and its first token.
+    pub(super) pings: bool,
     pub(super) first_token: f64,
     pub(super) pause: (f64, f64),
     pub(super) ends_at: f64,
@@ -84,6 +98,9 @@ pub(super) struct Behavior {
 pub(super) struct Providers {
     workload: Workload,
     fault: Fault,
+    incidents: Vec<Incident>,
+    /// When the first attempt began that has met one of them.
+    pub(super) first_met: Option<f64>,
     /// When each attempt of the last 10 s began that alpha has accepted.
     accepted: VecDeque<f64>,
     /// Cached tokens by provider and conversation.
@@ -109,14 +126,42 @@ impl Fault {
 
 impl Providers {
     pub(super) fn new(workload: Workload, fault: Fault) -> Providers {
-        Providers { workload, fault, accepted: VecDeque::new(), caches: HashMap::new(), idle: Default::default(), connections: 0 }
+        Providers {
+            workload,
+            fault,
+            incidents: Vec::new(),
+            first_met: None,
+            accepted: VecDeque::new(),
+            caches: HashMap::new(),
+            idle: Default::default(),
+            connections: 0,
+        }
+    }
+
+    pub(super) fn with_incidents(incidents: Vec<Incident>) -> Providers {
+        Providers { incidents, ..Providers::new(Workload::Drawn, Fault::None) }
+    }
+
+    /// The fault that an attempt may meet, and whether it does.
+    fn meet(&mut self, request: &Request, provider: usize, now: f64) -> (Fault, bool) {
+        let is_met = |incident: &&Incident| {
+            incident.provider == provider
+                && incident.model.is_none_or(|model| model == request.model)
+                && (FAULT..incident.until).contains(&now)
+        };
+        let Some(incident) = self.incidents.iter().find(is_met) else {
+            return (self.fault, self.fault.affects(self.workload, provider, request.edge, now));
+        };
+        self.first_met.get_or_insert(now);
+        (incident.fault, true)
     }
 
     pub(super) fn begin(&mut self, request: &Request, provider: usize, now: f64) -> Behavior {
-        let (workload, fault, edge) = (self.workload, self.fault, request.edge);
+        let workload = self.workload;
+        let edge = request.edge;
         let mut rng = Rng::with_seed(request.seed ^ provider as u64 ^ now.to_bits());
         let draw = rng.f64() * 100.0;
-        let is_affected = fault.affects(workload, provider, edge, now);
+        let (fault, is_affected) = self.meet(request, provider, now);
         self.accepted.retain(|began| now - began < 10.0);
         let load = self.accepted.len() as f64 / (10.0 * workload.rate() / 3.0);
         let (start_factor, output_factor) = match fault {
@@ -140,6 +185,7 @@ impl Providers {
         let price = price(workload, provider) as f64 / 1e6;
         let healthy = Behavior {
             head: if request.has_early_head { prefill } else { first_token },
+            pings: true,
             first_token,
             pause: (middle, middle + request.pause),
             ends_at,
@@ -180,6 +226,7 @@ impl Providers {
                 Behavior { pause: (first_token, f64::INFINITY), ends_at: f64::INFINITY, output_dollars: 0.0, ..healthy }
             }
             Fault::Cuts(percent) if draw < f64::from(percent) => cut,
+            Fault::HangsAfterHead => Behavior { head: prefill, pings: false, ..hang },
             Fault::Pings => Behavior { head: prefill, ..hang },
             Fault::Throttled(percent) if draw < f64::from(percent) => error(AttemptEnd::RateLimited),
             Fault::Overload if load >= 2.0 => error(AttemptEnd::Overloaded),
