@@ -21,6 +21,8 @@ pub(super) struct EndpointState {
     oldest_report: Timestamp,
     /// Of the edges' last attempts in the last minute.
     witnesses: Witnesses,
+    /// The Unix second in which the newest attempt began that was served at any edge.
+    served: u64,
     sketches: SketchRing,
     pub(super) recent: Recent,
     /// Its last failures were failed connections.
@@ -39,9 +41,24 @@ pub(super) struct EndpointState {
 #[derive(Debug, Default)]
 struct Reports {
     counts: CountRing,
-    /// How many of the edge's last attempts have failed in a row, and when it said so.
-    in_a_row: Option<(u32, Timestamp)>,
+    last_attempts: Option<LastAttempts>,
     seen: Timestamp,
+}
+
+/// Of one edge.
+#[derive(Clone, Copy, Debug)]
+struct LastAttempts {
+    failed_in_a_row: u32,
+    /// The Unix second of the newest failure.
+    failed: u64,
+    reported: Timestamp,
+}
+
+impl LastAttempts {
+    /// The failures that no success of the region contradicts. Any edge has a stray one now and then.
+    fn failures_after(self, served: u64) -> u32 {
+        if self.failed > served { self.failed_in_a_row } else { 0 }
+    }
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -114,21 +131,29 @@ impl EndpointState {
     /// Turns an edge's errors into suspicions while other edges use the endpoint, and too few of the region's `edges` fail too. They then count if probes fail too.
     pub(super) fn weigh(&mut self, edge: &Arc<str>, observations: &mut Observations, edges: usize, now: Timestamp) {
         self.seen = now;
-        let own = self.reporters.entry(Arc::clone(edge)).or_default();
-        own.seen = now;
         let is_failure = |sign| matches!(sign, Sign::Failed | Sign::Broken | Sign::Silent | Sign::Stalled);
         let served = observations.all.iter().filter(|one| matches!(one.sign, Sign::Served | Sign::ProbeServed)).map(|one| one.second).max();
+        if let Some(second) = served {
+            self.note_served(second);
+        }
+        let own = self.reporters.entry(Arc::clone(edge)).or_default();
+        own.seen = now;
         let failures = observations.all.iter().filter(|one| is_failure(one.sign) && served <= Some(one.second));
+        let failed = failures.clone().map(|one| one.second).max().unwrap_or(0);
         let failures = failures.fold(0_u32, |sum, one| sum.saturating_add(one.count));
         if served.is_none() && failures == 0 {
             return;
         }
-        let before = own.in_a_row.map(|(count, _)| count);
-        let in_a_row = before.filter(|_| served.is_none()).unwrap_or(0).saturating_add(failures).min(CONFIRMING_ERRORS);
-        own.in_a_row = Some((in_a_row, now));
-        before.into_iter().for_each(|count| self.witnesses.remove(count));
+
+        let earlier = own.last_attempts.filter(|_| served.is_none()).map_or(0, |last| last.failed_in_a_row);
+        let in_a_row = earlier.saturating_add(failures).min(CONFIRMING_ERRORS);
+        let last = LastAttempts { failed_in_a_row: in_a_row, failed, reported: now };
+        if let Some(before) = own.last_attempts.replace(last) {
+            self.witnesses.remove(before.failures_after(self.served));
+        }
         let others = self.witnesses;
-        self.witnesses.add(in_a_row);
+        self.witnesses.add(last.failures_after(self.served));
+
         let is_confirmed = others.failing + 1 >= quorum(edges) && others.failures >= CONFIRMING_ERRORS;
         if in_a_row > 0 && others.working + others.failing > 0 && !is_confirmed {
             let errors = observations.all.iter_mut().filter(|one| matches!(one.sign, Sign::Failed | Sign::Broken));
@@ -138,9 +163,23 @@ impl EndpointState {
         }
     }
 
+    /// The witnesses are counted again at most once for each second.
+    fn note_served(&mut self, second: u64) {
+        if second <= self.served {
+            return;
+        }
+        self.served = second;
+        if self.witnesses.failing > 0 {
+            self.witnesses = Witnesses::default();
+            for last in self.reporters.values().filter_map(|reports| reports.last_attempts) {
+                self.witnesses.add(last.failures_after(second));
+            }
+        }
+    }
+
     /// Whether this edge's last attempt there has failed.
     pub(super) fn fails_for(&self, edge: &str) -> bool {
-        self.reporters.get(edge).and_then(|reports| reports.in_a_row).is_some_and(|(count, _)| count > 0)
+        self.reporters.get(edge).and_then(|reports| reports.last_attempts).is_some_and(|last| last.failed_in_a_row > 0)
     }
 
     /// Adds up what the edges have said lately.
@@ -148,8 +187,8 @@ impl EndpointState {
         let mut all = Counts::default();
         self.recent = Recent::default();
         for (name, reports) in &mut self.reporters {
-            if let Some((count, _)) = reports.in_a_row.take_if(|(_, at)| now.since(*at) > USED_LATELY) {
-                self.witnesses.remove(count);
+            if let Some(last) = reports.last_attempts.take_if(|last| now.since(last.reported) > USED_LATELY) {
+                self.witnesses.remove(last.failures_after(self.served));
             }
             let Some(counts) = reports.counts.sum(now) else { continue };
             all.add(&counts);

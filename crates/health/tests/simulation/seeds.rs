@@ -8,6 +8,7 @@ fn seeds(usual: u64) -> u64 {
 }
 
 /// Runs a test over its seeds, or over the one that `TIDEGATE_SEED` names.
+#[expect(clippy::print_stderr, reason = "a failure says how to replay it")]
 pub(crate) fn each_seed(usual: u64, mut run: impl FnMut(u64)) {
     let range = match number("TIDEGATE_SEED") {
         Some(seed) => seed..seed + 1,
