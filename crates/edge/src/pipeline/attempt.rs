@@ -9,7 +9,7 @@ mod failure;
 mod media;
 mod next;
 pub(crate) mod overdue;
-mod resend;
+pub(crate) mod resend;
 mod response_body;
 mod signed;
 pub(crate) mod unfinished;
@@ -122,25 +122,24 @@ pub(crate) async fn run(
         Box::pin(reserve(generation)).await.map_err(|failed| (attempt, failed))?;
     }
     // The rare paths are boxed, because every request's future would carry their state.
-    let result = if matches!(ask.call, Call::Embeddings(_)) {
-        let outcome = Box::pin(resend::send(generation, ask, attempt, Adaptation::default())).await;
-        settle(generation, ask, attempt, outcome)
+    let mut exchange = if matches!(ask.call, Call::Embeddings(_)) {
+        Box::pin(resend::start(generation, ask, attempt, Adaptation::default())).await.map_err(|failed| (attempt, failed))?
     } else {
         let prepared = prepare(generation, ask, attempt, Adaptation::default()).await.map_err(|failed| (attempt, failed))?;
-        let mut exchange = prepared.start(&generation.worker, ask);
-        let hedge_after = generation.hedge_after(&attempt);
-        let fetch = |_: &_| {
-            generation.prefetch();
-            prefetch(&*ask.call);
-        };
-        let on_time = match hedge_after {
-            None => prefetching(before(Instant::now() + attempt.check_after, &mut exchange), fetch).await,
-            Some(_) => None,
-        };
-        match on_time {
-            Some(outcome) => settle(generation, ask, attempt, outcome),
-            None => Box::pin(race::wait(generation, ask, (attempt, exchange), hedge_after, failures)).await,
-        }
+        prepared.start(&generation.worker, ask)
+    };
+    let hedge_after = generation.hedge_after(&attempt);
+    let fetch = |_: &_| {
+        generation.prefetch();
+        prefetch(&*ask.call);
+    };
+    let on_time = match hedge_after {
+        None => prefetching(before(Instant::now() + attempt.check_after, &mut exchange), fetch).await,
+        Some(_) => None,
+    };
+    let result = match on_time {
+        Some(outcome) => settle(generation, ask, attempt, outcome),
+        None => Box::pin(race::wait(generation, ask, (attempt, exchange), hedge_after, failures)).await,
     };
     match result {
         Err(failed) if resend::may_help(&failed.1.failure) => Box::pin(resend::after(generation, ask, failed)).await,

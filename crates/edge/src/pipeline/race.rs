@@ -14,7 +14,7 @@ use crate::error::FailedAttempts;
 use crate::net::deadline::before;
 use crate::pipeline::attempt::unfinished::Exchange;
 use crate::pipeline::attempt::{
-    Adaptation, Failed, Found, UpstreamResponse, is_final, note, overdue, prepare, reserve, settle, without_budget, without_room,
+    Adaptation, Failed, Found, UpstreamResponse, is_final, note, overdue, prepare, resend, reserve, settle, without_budget, without_room,
 };
 use crate::pipeline::attempt_input::AttemptInput;
 use crate::pipeline::capacity::{Load, has_room};
@@ -73,7 +73,7 @@ pub(crate) async fn wait(
 fn is_repeatable(call: &Call) -> bool {
     let has_state = (call.api() != Api::Responses && call.setting("store") == Some("true"))
         || ["container", "cachedContent", "mcp_servers"].into_iter().any(|name| call.setting(name).is_some());
-    call.api().task() == Task::Converse && !has_state
+    matches!(call.api().task(), Task::Converse | Task::Embed | Task::Rerank | Task::Moderate) && !has_state
 }
 
 async fn hedge(generation: &mut Generation, ask: &Arc<AttemptInput>) -> Option<Result<Running, Failed>> {
@@ -99,8 +99,8 @@ async fn race(generation: &mut Generation, ask: &Arc<AttemptInput>, first: &Atte
 
 async fn start(generation: &mut Generation, ask: &Arc<AttemptInput>, attempt: AttemptPlan) -> Result<Running, Failed> {
     reserve(generation).await.map_err(|failed| (attempt, failed))?;
-    let prepared = prepare(generation, ask, attempt, Adaptation::default()).await.map_err(|failed| (attempt, failed))?;
-    Ok((attempt, prepared.start(&generation.worker, ask)))
+    let exchange = resend::start(generation, ask, attempt, Adaptation::default()).await.map_err(|failed| (attempt, failed))?;
+    Ok((attempt, exchange))
 }
 
 /// The number of the attempt that ends first, and its result.

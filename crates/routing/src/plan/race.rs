@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::decide::TOLERATED_FAILURES;
-use super::timeouts::{seconds, without_baseline};
+use super::timeouts::{OVERDUE_FACTOR, seconds, without_baseline};
 use super::watch::Watch;
 use super::{AttemptPlan, Fallbacks, Next, Plan};
 use crate::gate::Gate;
@@ -73,15 +73,19 @@ impl Plan {
         let settings = snapshot.settings();
         let watch = self.running_mut(attempt)?.watch;
         let breakers = health.breakers(attempt.endpoint)?;
-        let is_down = breakers.is_hanging(now) || self.races.has_been_down(now);
-        if !self.may_race(settings) || now < self.races.not_before || !(watch.is_overdue || is_down) {
+        let is_down = watch.has_met_hang || breakers.is_hanging(now) || self.races.has_been_down(now);
+        let if_cheap = self.cheap_race_after(&watch, snapshot, attempt);
+        if !self.may_race(settings) || now < self.races.not_before || !(watch.is_overdue || is_down || if_cheap.is_some()) {
             return None;
         }
         let is_held = breakers.hold(self.intent.tenant, now).is_some();
         let is_failing = is_held || self.fails_more_than_others(health, attempt);
         self.races.has_met_fault |= is_failing && self.has_seen_failures(health, attempt, now);
-        let after =
-            if is_down { settings.first_token_timeout_least } else { self.race_after(&watch, is_failing, settings, health, attempt, now)? };
+        let after = match if_cheap {
+            _ if is_down => settings.first_token_timeout_least,
+            Some(after) => after,
+            None => self.race_after(&watch, is_failing, settings, health, attempt, now)?,
+        };
         if now.since(watch.since) < after {
             return None;
         }
@@ -192,6 +196,16 @@ impl Plan {
             && self.intent.preferences.fallbacks_allowed()
             && !self.intent.needs.has_server_tools
             && !self.intent.is_unobserved
+    }
+
+    /// How long a [cheap](crate::Needs::is_cheap) request runs alone, without any evidence. Own servers and the flex tier queue.
+    fn cheap_race_after(&self, watch: &Watch, snapshot: &Snapshot, attempt: &AttemptPlan) -> Option<Duration> {
+        let needs = &self.intent.needs;
+        if !needs.is_cheap || needs.scope.tier == LimitScope::FLEX || snapshot.endpoint(attempt.endpoint).has_queue {
+            return None;
+        }
+        let usual = watch.baseline.map_or(Duration::ZERO, |usual| seconds(usual.p95 * OVERDUE_FACTOR));
+        Some(usual.max(snapshot.settings().first_token_timeout_least))
     }
 
     /// How long an overdue attempt runs alone. The more its silence could be work, the more evidence it takes.

@@ -98,6 +98,8 @@ pub(super) struct Watch {
     longest_pause: f32,
     /// The provider has lately sent an event without content, which shows that it works on the request.
     pub(super) is_kept_alive: bool,
+    /// Its present silence has overlapped an outage in which nothing responded. A provider that comes back does not answer what it has lost.
+    pub(super) has_met_hang: bool,
 }
 
 impl Watch {
@@ -116,6 +118,7 @@ impl Watch {
             is_past_median: false,
             longest_pause: 0.0,
             is_kept_alive: false,
+            has_met_hang: false,
         }
     }
 
@@ -204,6 +207,7 @@ impl Plan {
     pub fn resumed(&mut self, health: &Health, attempt: &AttemptPlan, pause: Duration, now: Timestamp) {
         let Some(mut watch) = self.running_mut(attempt).map(|running| running.watch) else { return };
         watch.is_in_doubt = false;
+        watch.has_met_hang = false;
         watch.longest_pause = watch.longest_pause.max(pause.as_secs_f32());
         watch.set_loss(0, health, attempt, now);
         if std::mem::take(&mut watch.is_overdue) {
@@ -248,6 +252,7 @@ impl Plan {
 
         let is_down = breakers.is_down(now);
         self.races.note(is_down, now);
+        watch.has_met_hang |= breakers.is_hanging(now);
         if breakers.is_hanging(now) && self.is_hopeless(watch, snapshot, health, attempt, now) {
             return Check::Abandon(Abandoned::Outage);
         }
@@ -301,7 +306,8 @@ impl Plan {
 
         self.count_overdue(watch, health, attempt, Phase::Stream, if silent >= LOST_AFTER { Silence::Lost } else { Silence::Overdue }, now);
         // A model that writes a long tool argument is silent for minutes. An early end helps only if the client's retry can go elsewhere.
-        let is_hopeless = breakers.is_hanging(now) && self.has_healthy_alternative(health, attempt, now);
+        watch.has_met_hang |= breakers.is_hanging(now);
+        let is_hopeless = watch.has_met_hang && self.has_healthy_alternative(health, attempt, now);
         let limit = if is_hopeless { idle_timeout } else { idle_timeout.saturating_mul(LONE_STALL) };
         if silent >= limit { Check::Abandon(Abandoned::Stalled) } else { Check::Overdue((limit - silent).min(Self::MIN_OVERDUE_PAUSE)) }
     }
@@ -340,7 +346,8 @@ impl Plan {
             breakers.domain.note_late_response(now);
         }
         watch.set_loss(0, health, attempt, now);
-        *watch = Watch { since: now, heard: None, is_overdue: false, is_in_doubt: false, is_kept_alive: false, ..*watch };
+        *watch =
+            Watch { since: now, heard: None, is_overdue: false, is_in_doubt: false, is_kept_alive: false, has_met_hang: false, ..*watch };
         wait
     }
 

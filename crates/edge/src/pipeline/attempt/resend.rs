@@ -69,23 +69,32 @@ fn lacks_version(target: &Target, failure: &Failure) -> bool {
         && !failure.message.to_ascii_lowercase().contains("model ")
 }
 
-/// Sends the request, in batches if it needs them.
-pub(super) async fn send(
+async fn send(
     generation: &mut Generation,
     ask: &Arc<AttemptInput>,
     attempt: AttemptPlan,
     adaptation: Adaptation,
 ) -> Result<Found, Box<AttemptFailure>> {
+    let exchange = start(generation, ask, attempt, adaptation).await?;
+    overdue::wait(generation, &attempt, exchange).await
+}
+
+/// Prepares the request, in batches if it needs them. Nothing is sent before the result is polled.
+pub(crate) async fn start(
+    generation: &mut Generation,
+    ask: &Arc<AttemptInput>,
+    attempt: AttemptPlan,
+    adaptation: Adaptation,
+) -> Result<Exchange, Box<AttemptFailure>> {
     let size = generation.context.state.target(attempt.endpoint).quirks.max_embedding_batch;
-    let exchange = match size.and_then(|size| ask.call.batches(size)) {
+    Ok(match size.and_then(|size| ask.call.batches(size)) {
         None => prepare(generation, ask, attempt, adaptation).await?.start(&generation.worker, ask),
         Some(calls) => {
             let batches = prepare_batches(generation, ask, calls, attempt, adaptation).await?;
             let worker = Arc::clone(&generation.worker);
             Exchange::new(Arc::clone(&generation.context), attempt, Box::pin(async move { embed(&worker, &batches).await }))
         }
-    };
-    overdue::wait(generation, &attempt, exchange).await
+    })
 }
 
 async fn prepare_batches(

@@ -292,6 +292,7 @@ pub(crate) fn needs_of(call: &Call) -> Needs {
         buffered: is_slow || !call.stream(),
         effort: if parameters.has_reasoning() { effort_of(call) } else { ReasoningEffort::Unset },
         has_server_tools: call.paid_options().is_some_and(|paid| !paid.tools.is_empty()),
+        is_cheap: matches!(call.api().task(), Task::Embed | Task::Rerank | Task::Moderate) && call.as_sent().len() <= CHEAP_BYTES,
         reuses_prompt: false,
         scope: scope_of(call),
     }
@@ -363,3 +364,5 @@ fn no_route(request: &ModelRequest<'_>, why: NoRoute) -> EdgeError {
 const USUAL_OUTPUT: u32 = 400;
 /// The tokens of a large image, or of the transcript of 20 minutes.
 const SLOW_OUTPUT: u32 = 4_000;
+/// About 16,000 tokens, which cost $0.002 at a large embedding model.
+const CHEAP_BYTES: usize = 64 << 10;

@@ -107,10 +107,6 @@ impl Gateway for Tidegate {
 
     fn race(&mut self, (id, number): AttemptId, now: Timestamp) -> Option<(usize, Duration)> {
         let Running { request, plan, attempts } = self.running.get_mut(&id)?;
-        // The pipeline races only conversations.
-        if request.is_embedding {
-            return None;
-        }
         let second = plan.race(&self.snapshot, &self.mesh.edges[request.edge].health, &attempts[number], true, now)?;
         attempts.push(second);
         Some((provider_of(second.endpoint), second.check_after))
@@ -174,6 +170,7 @@ pub(super) fn intent(request: &Request) -> Intent {
             expected_output: 400,
             buffered: !request.is_streamed,
             effort: request.effort,
+            is_cheap: request.is_embedding,
             scope: LimitScope { api: request.api, ..LimitScope::default() },
             ..Needs::default()
         },

@@ -160,3 +160,70 @@ fn any_attempt_at_an_endpoint_that_is_down_is_raced_within_5_seconds_without_a_r
         assert_eq!(race_of(&world, &mut waiting), expected, "{preferences}");
     }
 }
+
+#[test]
+fn a_cheap_request_is_raced_without_evidence_unless_it_may_queue() {
+    let whole = crate::Needs { buffered: true, ..crate::Needs::default() };
+    let cheap = crate::Needs { is_cheap: true, ..whole };
+    let flex = crate::Needs { scope: LimitScope { api: 0, tier: LimitScope::FLEX }, ..cheap };
+    for (needs, has_queue, usual, expected) in [
+        (cheap, false, None, Some((5, "b"))),
+        (cheap, false, Some(SECOND / 2), Some((5, "b"))),
+        (cheap, true, None, None),
+        (flex, false, None, None),
+        (whole, false, None, None),
+    ] {
+        let world = after_whole_responses(has_queue, usual);
+        assert_eq!(race_of(&world, &mut start(&world, Intent { needs, ..intent(&world, 1, ORDERED) })), expected, "{needs:?} {has_queue}");
+    }
+    let world = after_whole_responses(false, Some(10 * SECOND));
+    let (second, _) = race_of(&world, &mut start(&world, Intent { needs: cheap, ..intent(&world, 1, ORDERED) })).unwrap();
+    assert!((18..=22).contains(&second), "at about twice its usual time: {second}");
+}
+
+fn after_whole_responses(has_queue: bool, usual: Option<Duration>) -> World {
+    let mut world = World::new(vec![crate::EndpointSpec { has_queue, ..endpoint("a", 1_000) }, endpoint("b", 1_000)]);
+    let Some(took) = usual else { return world };
+    for seed in 0..20 {
+        let needs = crate::Needs { buffered: true, ..crate::Needs::default() };
+        let (mut plan, attempt) = start(&world, Intent { needs, ..intent(&world, seed, ORDERED) });
+        world.pass(took);
+        plan.ended(&world.snapshot, &world.health, &attempt, &crate::AttemptOutcome::new(AttemptEnd::Success, took), world.now);
+    }
+    world
+}
+
+#[test]
+fn the_end_of_a_hang_releases_no_attempt_that_has_waited_through_it() {
+    let thinks = crate::Needs { effort: ReasoningEffort::High, buffered: true, ..crate::Needs::default() };
+    for (reason, expected) in [(crate::StateReason::NotResponding, Some((5, "b"))), (crate::StateReason::Errors, None)] {
+        let world = with_early_heads();
+        let mut waiting = start(&world, Intent { needs: thinks, ..intent(&world, 1, ORDERED) });
+        world.set_down("a", reason);
+        waiting.0.check(&world.snapshot, &world.health, &waiting.1, Progress::Waiting, world.now);
+        world.set_up("a");
+        assert_eq!(race_of(&world, &mut waiting), expected, "{reason:?}");
+    }
+}
+
+#[test]
+fn a_stream_ends_after_a_silent_minute_only_if_a_hang_has_overlapped_that() {
+    for (has_hung, has_resumed, ends) in [(true, false, true), (false, false, false), (true, true, false)] {
+        let world = with_early_heads();
+        let (mut plan, attempt) = start(&world, intent(&world, 1, ORDERED));
+        plan.first_token(&world.snapshot, &world.health, &attempt, SECOND, world.now);
+        let silent_since = |last_chunk| Progress::Streaming { last_chunk, idle_timeout: attempt.idle_timeout };
+        let mut last_chunk = world.now;
+        if has_hung {
+            world.set_down("a", crate::StateReason::NotResponding);
+        }
+        plan.check(&world.snapshot, &world.health, &attempt, silent_since(last_chunk), world.now + 12 * SECOND);
+        world.set_up("a");
+        if has_resumed {
+            last_chunk = world.now + 13 * SECOND;
+            plan.resumed(&world.health, &attempt, 13 * SECOND, last_chunk);
+        }
+        let check = plan.check(&world.snapshot, &world.health, &attempt, silent_since(last_chunk), last_chunk + 61 * SECOND);
+        assert_eq!(matches!(check, Check::Abandon(_)), ends, "{has_hung} {has_resumed}");
+    }
+}

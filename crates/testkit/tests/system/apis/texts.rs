@@ -72,6 +72,26 @@ async fn vectors_are_the_same_whoever_serves() {
 }
 
 #[tokio::test]
+async fn a_few_texts_are_raced_at_a_silent_host_and_charged_once() {
+    let mesh = topology()
+        .provider("silent", |p| p.sim.faults = vec![FaultRule::always(Fault::Hang)])
+        .provider("alive", |_| {})
+        .with(|topology| topology.settings.first_token_timeout_least = std::time::Duration::from_millis(50))
+        .start()
+        .await;
+    let embed = json!({ "model": EMBED, "input": "x" });
+    let rank = json!({ "model": RANK, "query": "tide", "documents": ["ships wait"] });
+    for (path, mut request) in [(EMBEDDINGS, embed), (RERANK, rank)] {
+        request["provider"] = json!({ "only": ["alive"] });
+        let direct = ok(&mesh.post(path, &request).await);
+        request["provider"] = json!({ "order": ["silent", "alive"] });
+        let raced = ok(&mesh.post(path, &request).await);
+        assert_eq!((&raced["provider"], &raced["usage"]), (&json!("ALIVE"), &direct["usage"]), "{path}");
+    }
+    assert_eq!(mesh.metric("tidegate_edge_retries_total", &[("reason", "race")]), 2.0);
+}
+
+#[tokio::test]
 async fn another_host_of_the_same_model_takes_over_and_no_other_model() {
     let mesh = topology()
         .provider("dead", |p| {
