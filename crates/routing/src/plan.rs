@@ -4,6 +4,7 @@
 //! plan decides about retries: how many, where, whether the budget allows one, and when to stop. It sends nothing.
 
 mod accounts;
+mod alive;
 mod candidate;
 mod capacity;
 mod classify;
@@ -76,7 +77,7 @@ pub struct Plan {
     /// The first attempt, while `running` is its hedge or races it.
     waiting: Option<Running>,
     races: Races,
-    /// See [`Plan::start_over`].
+    /// See [`Plan::start_over`] and [`Plan::return_to_alive`].
     restarts: u8,
     /// Whether the next attempt costs nothing from the retry budget.
     skips_retry_budget: bool,

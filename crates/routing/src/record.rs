@@ -180,7 +180,7 @@ pub struct Considered {
     /// Its failure score in percent, if that is notable.
     #[serde(default)]
     pub failing: u8,
-    /// Whether its breaker is open because attempts are overdue.
+    /// Whether it is held back because attempts there get no response.
     #[serde(default)]
     pub silent: bool,
     /// Percent of such requests that it gives up because its responses are poor.

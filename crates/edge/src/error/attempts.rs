@@ -103,6 +103,10 @@ impl FailedAttempts {
         });
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.tried.is_empty()
+    }
+
     pub(crate) fn last_retry_after(&self) -> Option<Duration> {
         self.tried.last()?.failure.retry_after
     }

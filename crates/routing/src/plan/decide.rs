@@ -105,19 +105,23 @@ fn add_usable(considered: &[Considered], shortlist: &mut Shortlist) {
             shortlist.push(at);
         }
     }
-    if shortlist.is_empty() {
-        let best = considered.iter().filter_map(|one| last_resort_rank(one.gate)).min();
-        shortlist.extend((0..considered.len()).filter(|at| best.is_some() && last_resort_rank(considered[*at].gate) == best));
+    // The trial of a silent endpoint needs another one to race it.
+    if shortlist.iter().all(|at| considered[*at].silent && considered[*at].gate == Gate::HalfOpen) {
+        let best = considered.iter().filter_map(last_resort_rank).min();
+        shortlist.clear();
+        shortlist.extend((0..considered.len()).filter(|at| best.is_some() && last_resort_rank(&considered[*at]) == best));
     }
 }
 
-fn last_resort_rank(gate: Gate) -> Option<u8> {
-    match gate {
+/// An error comes at once and leaves time for another attempt. A silence does not.
+fn last_resort_rank(candidate: &Considered) -> Option<u8> {
+    match candidate.gate {
         Gate::Late => Some(0),
         Gate::Blocked { reason: BlockReason::RateLimited, .. } => Some(1),
-        Gate::Outage => Some(3),
-        _ if gate.is_ejected() => Some(2),
-        Gate::Blocked { .. } => Some(4),
+        Gate::HalfOpen => Some(4),
+        Gate::Outage => Some(if candidate.silent { 6 } else { 3 }),
+        gate if gate.is_ejected() => Some(if candidate.silent { 5 } else { 2 }),
+        Gate::Blocked { .. } => Some(7),
         _ => None,
     }
 }

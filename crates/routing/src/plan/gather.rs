@@ -30,7 +30,14 @@ impl Plan {
         }
     }
 
-    fn look_at(&self, candidate: &Candidate, in_flight: u32, snapshot: &Snapshot, health: &Health, now: Timestamp) -> Considered {
+    pub(super) fn look_at(
+        &self,
+        candidate: &Candidate,
+        in_flight: u32,
+        snapshot: &Snapshot,
+        health: &Health,
+        now: Timestamp,
+    ) -> Considered {
         let endpoint = snapshot.endpoint(candidate.endpoint);
         let mut entry = Considered {
             endpoint: candidate.endpoint,
@@ -226,7 +233,7 @@ impl Plan {
             state.ramp_from = state.ramp_from.max(Some(breakers.endpoint.recovered(now)));
         }
         let Some(hold) = breakers.hold(self.intent.tenant, now).filter(|_| entry.gate == Gate::Open) else { return };
-        (entry.failing, entry.degraded, entry.silent) = (100, true, hold.cause == Cause::Silence);
+        (entry.failing, entry.degraded, entry.silent) = (100, true, matches!(hold.cause, Cause::Silence | Cause::Hanging));
         // Mere slowness never overrides a fixed order.
         let may_be_slow = || now.since(hold.since) < ORDER_GRACE || breakers.domain.responds_late(ORDER_GRACE, now);
         entry.gate = match hold.cause {

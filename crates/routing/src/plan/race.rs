@@ -14,6 +14,8 @@ use crate::{EndpointIndex, Health, LimitScope, ProviderIndex, ReasoningEffort, S
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Races {
     count: u8,
+    /// Those that an error has ended. They do not count.
+    turned_away: u8,
     not_before: Timestamp,
     /// Other attempts have failed while this request was overdue. The fault may be over long before its attempt has waited enough.
     has_met_fault: bool,
@@ -24,6 +26,15 @@ pub(super) struct Races {
 impl Races {
     pub(super) fn note(&mut self, is_down: bool, now: Timestamp) {
         self.down_at = is_down.then(|| self.down_at.unwrap_or(now));
+    }
+
+    /// One attempt of two has got an error, and the other still waits. It is raced again soon, with a backoff.
+    pub(super) fn note_turned_away(&mut self, now: Timestamp) {
+        if self.count > 0 && self.turned_away < MOST_TURNED_AWAY {
+            self.count -= 1;
+            self.not_before = now + RECONSIDER * (1 << self.turned_away);
+            self.turned_away += 1;
+        }
     }
 
     /// Whether its endpoint has been down for long enough for a race. Errors come at once and successes take long, so errors may show an endpoint
@@ -99,6 +110,9 @@ impl Plan {
         let may_repeat = may_repeat && !self.intent.needs.buffered && !is_held;
         let model = self.candidates.iter().find(|one| one.endpoint == attempt.endpoint && !is_failing).map(|one| one.model);
         let beside = Beside { endpoint: attempt.endpoint, provider: snapshot.endpoint(attempt.endpoint).provider(), model, may_repeat };
+        if is_down || is_held {
+            self.reopen_alive();
+        }
         // A race leaves the request all of its failovers.
         let max_attempts = self.max_attempts;
         self.max_attempts = max_attempts.saturating_add(1);
@@ -252,6 +266,8 @@ impl Plan {
 
 /// With the first attempt, as many as an SDK makes.
 const MOST_RACES: u8 = 2;
+/// Their pauses add up to a minute.
+const MOST_TURNED_AWAY: u8 = 5;
 /// By then the client has its 200, and no longer retries by itself.
 const AGAIN_AFTER: Duration = Duration::from_secs(45);
 /// After a race has found no endpoint or no budget.

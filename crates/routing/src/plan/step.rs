@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::alive::shows_life;
 use super::candidate::{CandidateState, is_unpartitioned};
 use super::{AttemptPlan, Fallbacks, Plan};
 use crate::gate::Gate;
@@ -18,6 +19,9 @@ impl Plan {
         };
         let model = self.candidates[at].model;
         self.skips_retry_budget = !end.is_providers_failure();
+        if shows_life(end) && self.is_running_anywhere() {
+            self.races.note_turned_away(now);
+        }
         let is_glitch = was_turned_away(outcome) && fails_rarely(health, attempt.endpoint, now);
         match end.next_step() {
             NextStep::Stop => self.over = true,
@@ -115,6 +119,10 @@ impl Plan {
         })
     }
 
+    fn is_running_anywhere(&self) -> bool {
+        self.running.is_some() || self.waiting.is_some()
+    }
+
     fn is_running_at(&self, endpoint: EndpointIndex) -> bool {
         let mut running = self.decision.attempts.iter().filter(|choice| choice.end.is_none());
         running.any(|choice| choice.chosen.is_some_and(|chosen| chosen.endpoint == endpoint))
@@ -196,6 +204,6 @@ fn fails_rarely(health: &Health, endpoint: EndpointIndex, now: Timestamp) -> boo
 
 const QUICK_FAILURE: Duration = Duration::from_secs(2);
 /// As in the official SDKs, and so are the next two.
-const SDK_RETRIES: u8 = 2;
-const FIRST_BACKOFF: Duration = Duration::from_millis(500);
+pub(super) const SDK_RETRIES: u8 = 2;
+pub(super) const FIRST_BACKOFF: Duration = Duration::from_millis(500);
 const LONGEST_BACKOFF: Duration = Duration::from_secs(60);

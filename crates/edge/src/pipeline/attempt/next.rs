@@ -1,6 +1,7 @@
 //! The way to every attempt at a provider: the plan proposes one, and the vendor's limit lets it pass.
 
 use std::pin::pin;
+use std::sync::Arc;
 
 use tidegate_routing::{AttemptPlan, Next};
 
@@ -11,6 +12,9 @@ use crate::pipeline::generation::Generation;
 /// Makes the next attempt the one in progress, or returns the client's error for all `failures`.
 #[inline]
 pub(crate) async fn next(generation: &mut Generation, failures: &mut FailedAttempts, load: Load) -> Result<AttemptPlan, Box<EdgeError>> {
+    if !failures.is_empty() && !failures.is_final {
+        Box::pin(return_to_alive(generation, failures)).await;
+    }
     let mut next = if failures.is_final { None } else { generation.propose() };
     if matches!(next, Some(Next::Exhausted(_))) && generation.context.live.has_sent_head() {
         next = Box::pin(retry_for_client(generation, failures)).await.or(next);
@@ -28,6 +32,16 @@ pub(crate) async fn next(generation: &mut Generation, failures: &mut FailedAttem
     let Some(Next::Attempt(plan)) = next else { return Err(Box::new(exhausted(generation, failures.take(), next))) };
     generation.take_up(&plan);
     Ok(plan)
+}
+
+/// Waits if the request is to go back to an endpoint that has returned an error, because the others are silent.
+async fn return_to_alive(generation: &mut Generation, failures: &FailedAttempts) {
+    let now = generation.now();
+    let context = Arc::clone(&generation.context);
+    let Some(plan) = generation.plan() else { return };
+    if let Some(pause) = plan.return_to_alive(&context.state.snapshot, &context.state.health, failures.last_retry_after(), now) {
+        generation.worker.draining.or(pin!(tokio::time::sleep(pause))).await;
+    }
 }
 
 /// An SDK retries an error status, but not an error in a stream. So once the client has its 200, the edge does that.

@@ -30,7 +30,11 @@ pub(super) trait Gateway {
     }
     /// The provider of the request's next attempt, and when to call [`Gateway::check`] first.
     fn next(&mut self, id: usize, request: &Request, now: Timestamp) -> Option<(usize, Duration)>;
-    /// The same for an attempt beside the one that waits.
+    /// How long to wait before that, after a failed attempt.
+    fn pause(&mut self, _id: usize, _now: Timestamp) -> Option<Duration> {
+        None
+    }
+    /// Like [`Gateway::next`], for an attempt beside the one that waits.
     fn race(&mut self, _waiting: AttemptId, _now: Timestamp) -> Option<(usize, Duration)> {
         None
     }
@@ -50,6 +54,7 @@ pub(super) type AttemptId = (usize, usize);
 enum Event {
     Tick,
     Arrive,
+    PauseEnds,
     Heard,
     FirstToken,
     Resume,
@@ -122,6 +127,10 @@ pub(super) fn run_with(gateway: &mut dyn Gateway, workload: Workload, providers:
         match (event, run.attempts[id].get(number).copied().flatten()) {
             (Event::Tick, _) => run.tick(now),
             (Event::Arrive, _) => run.arrive(id, now),
+            (Event::PauseEnds, _) => {
+                run.gateway.catch_up(now);
+                run.attempt(id, now);
+            }
             (_, Some(attempt)) => run.advance(id, attempt, event, now),
             (_, None) => {}
         }
@@ -280,7 +289,7 @@ impl Run<'_> {
             // The timeout of an SDK ends only a silence.
             Event::GiveUp if attempt.is_streaming && attempt.behavior.ends_at.is_finite() && self.requests[id].is_of_sdk() => {}
             Event::GiveUp => self.end(id, attempt, AttemptEnd::Cancelled, now),
-            Event::Tick | Event::Arrive => unreachable!("not the event of an attempt"),
+            Event::Tick | Event::Arrive | Event::PauseEnds => unreachable!("not the event of an attempt"),
         }
     }
 
@@ -325,7 +334,10 @@ impl Run<'_> {
         match end {
             _ if attempt.is_streaming => self.fail(&Request { retries: 0, ..request }, now),
             AttemptEnd::Cancelled => self.fail(&request, now),
-            _ => self.attempt(id, now),
+            _ => match self.gateway.pause(id, now) {
+                Some(pause) => self.events.push(Reverse((now + pause, Event::PauseEnds, id, 0))),
+                None => self.attempt(id, now),
+            },
         }
     }
 

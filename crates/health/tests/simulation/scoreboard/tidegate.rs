@@ -105,6 +105,11 @@ impl Gateway for Tidegate {
         Some((provider_of(attempt.endpoint), attempt.check_after))
     }
 
+    fn pause(&mut self, id: usize, now: Timestamp) -> Option<Duration> {
+        let Running { request, plan, .. } = self.running.get_mut(&id)?;
+        plan.return_to_alive(&self.snapshot, &self.mesh.edges[request.edge].health, None, now)
+    }
+
     fn race(&mut self, (id, number): AttemptId, now: Timestamp) -> Option<(usize, Duration)> {
         let Running { request, plan, attempts } = self.running.get_mut(&id)?;
         let second = plan.race(&self.snapshot, &self.mesh.edges[request.edge].health, &attempts[number], true, now)?;

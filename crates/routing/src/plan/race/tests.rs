@@ -227,3 +227,28 @@ fn a_stream_ends_after_a_silent_minute_only_if_a_hang_has_overlapped_that() {
         assert_eq!(matches!(check, Check::Abandon(_)), ends, "{has_hung} {has_resumed}");
     }
 }
+
+#[test]
+fn a_request_at_a_silent_endpoint_is_raced_where_it_got_errors_a_few_times() {
+    let world = with_early_heads();
+    world.set_down("a", crate::StateReason::NotResponding);
+    let overloaded = crate::AttemptOutcome { has_worked: true, ..crate::testing::outcome(AttemptEnd::Overloaded) };
+    let (mut plan, first) = start(&world, intent(&world, 1, ORDERED));
+    plan.ended(&world.snapshot, &world.health, &first, &overloaded, world.now);
+    let silent = world.attempt(&mut plan);
+    assert_eq!([first, silent].map(|attempt| world.name(attempt.endpoint)), ["b", "a"]);
+
+    let mut raced = Vec::new();
+    for second in 1..=300 {
+        let now = world.now + second * SECOND;
+        plan.check(&world.snapshot, &world.health, &silent, Progress::Waiting, now);
+        if let Some(other) = plan.race(&world.snapshot, &world.health, &silent, true, now) {
+            // Other requests are served there.
+            plan.ended(&world.snapshot, &world.health, &other, &overloaded, now);
+            world.health.breakers(other.endpoint).unwrap().endpoint.close(now);
+            world.health.breakers(other.endpoint).unwrap().domain.close(now);
+            raced.push(second);
+        }
+    }
+    assert_eq!(raced, [5, 7, 11, 19, 35, 67, 112]);
+}
