@@ -14,7 +14,7 @@ checks_of() {
     crates/quota/* | crates/ledger/*) echo histories ;;
     crates/journal/* | crates/durable/* | crates/consensus/* | crates/control/*) echo fixtures ;;
     proto/* | crates/proto/*) echo --crate=proto fixtures ;;
-    crates/routing/* | crates/health/*) echo twin ;;
+    crates/routing/* | crates/health/*) echo --crate=health twin ;;
     crates/wire/* | crates/wire-core/* | crates/json/*) echo sdk recordings ;;
     crates/edge/* | crates/net/* | crates/http/*) echo --crate=testkit sdk ;;
     crates/spec/* | crates/config/* | crates/monitoring/*) echo chart ;;
