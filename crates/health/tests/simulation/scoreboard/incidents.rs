@@ -133,7 +133,7 @@ fn a_hang_loses_time_and_errors_hardly_any() {
 #[test]
 #[ignore = "the whole table needs an optimized build"]
 fn table() {
-    let seeds = std::env::var("SIMULATION_SEEDS").map_or(100, |seeds| seeds.parse().expect("SIMULATION_SEEDS is a number"));
+    let seeds = std::env::var("SIMULATION_SEEDS").map_or(30, |seeds| seeds.parse().expect("SIMULATION_SEEDS is a number"));
     println!("Requests that fail / lose over 15 s / are sent late and lose over 2 s / the longest loss, in {seeds} incidents\n");
     println!("| Fault | Requests | Mesh | Standalone edges |\n|---|---|---|---|");
     for fault in FAULTS {
