@@ -100,7 +100,6 @@ impl Known {
 #[cfg(test)]
 mod tests {
     use tidegate_proto::v1::{Change, Command, PutOverride, Resource, ResourceId, command};
-
     use tidegate_routing::EndpointId;
 
     use super::*;
