@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use tidegate_provider_sim::{Fault, FaultRule};
 use tidegate_testkit::raw::{RawUpstream, stream_end};
 use tidegate_testkit::{Event, Mesh, Stream, Topology, chat, stream};
 
@@ -40,6 +41,38 @@ async fn a_stream_without_a_head_is_raced_and_the_loser_is_closed() {
     assert!(!Event::text(&raced.collect().await).is_empty());
     hung.closed().await;
     assert_eq!((mesh.hits("other"), mesh.metric("tidegate_edge_retries_total", &[("reason", "race")])), (1, 1.0));
+}
+
+#[tokio::test]
+async fn a_request_returns_to_an_overloaded_provider_and_not_to_a_silent_one() {
+    let upstream = RawUpstream::bind().await;
+    let soon = |topology: &mut Topology| {
+        topology.settings.first_token_timeout_least = Duration::from_millis(500);
+        topology.settings.first_token_timeout_most = Duration::from_millis(600);
+    };
+    let topology = Topology::new().raw("raw", &upstream).provider("silent", |p| p.sim.faults = vec![FaultRule::always(Fault::Hang)]);
+    let mesh = topology.provider("spare", |_| {}).with(soon).start().await;
+    let in_order = |mut request: Value, providers: [&str; 2]| {
+        request["provider"] = json!({ "order": providers, "only": providers });
+        request
+    };
+    // These open the breaker of the silent one.
+    for number in 0..5 {
+        mesh.stream(CHAT, &in_order(stream("m", &format!("hello {number}")), ["silent", "spare"])).await.collect().await;
+    }
+    let hits_before = mesh.hits("silent");
+
+    let overloaded_once = async {
+        upstream.accept().await.respond("529 Overloaded", "", r#"{"error":{"message":"Overloaded"}}"#).await;
+        let completion =
+            json!({ "choices": [{ "index": 0, "message": { "role": "assistant", "content": "served" }, "finish_reason": "stop" }] });
+        upstream.accept().await.respond("200 OK", "", &completion.to_string()).await;
+    };
+    // It is not streamed, so the short timeout does not apply to it.
+    let request = in_order(chat("m", "hello"), ["raw", "silent"]);
+    let (served, ()) = tokio::join!(mesh.post(CHAT, &request), overloaded_once);
+    assert_eq!(served.json()["choices"][0]["message"]["content"], "served", "{}", served.text());
+    assert_eq!(mesh.hits("silent"), hits_before);
 }
 
 #[tokio::test]
