@@ -69,11 +69,11 @@ impl Rounds {
             let gain = round.ended as f32 * (2.0 - round.cost / round.likely).min(1.0);
             self.earned = (self.earned as f32 + gain).clamp(0.0, round.most_at_once as f32) as u32;
             self.overrun = round.weighted / round.cost;
-            let faded = self.judged_highest as f32 * 0.5_f32.powf(round.ended as f32 / HALF_LIFE);
+            let faded = self.judged_highest as f32 * KEPT_PER_REQUEST.powi(round.ended.cast_signed());
             self.judged_highest = round.highest.max(faded as u64);
         }
     }
 }
 
-/// In requests.
-const HALF_LIFE: f32 = 100.0;
+/// Half of the highest cost is left after 100 requests.
+const KEPT_PER_REQUEST: f32 = 0.993;
