@@ -69,7 +69,7 @@ struct Reach {
     reachable_from: Vec<String>,
 }
 
-/// What is declared, read anew when it has changed.
+/// The configured endpoints, read anew when it has changed.
 pub(super) struct Known {
     discovered: Discovered,
     last: Mutex<Option<(Version, Arc<ConfiguredFleet>)>>,

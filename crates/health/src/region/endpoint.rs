@@ -145,7 +145,7 @@ impl EndpointState {
             return;
         }
 
-        let earlier = own.last_attempts.filter(|_| served.is_none()).map_or(0, |last| last.failed_in_a_row);
+        let earlier = if served.is_some() { 0 } else { own.last_attempts.map_or(0, |last| last.failed_in_a_row) };
         let in_a_row = earlier.saturating_add(failures).min(CONFIRMING_ERRORS);
         let last = LastAttempts { failed_in_a_row: in_a_row, failed, reported: now };
         if let Some(before) = own.last_attempts.replace(last) {

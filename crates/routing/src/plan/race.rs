@@ -85,14 +85,14 @@ impl Plan {
         let watch = self.running_mut(attempt)?.watch;
         let breakers = health.breakers(attempt.endpoint)?;
         let is_down = watch.has_met_hang || breakers.is_hanging(now) || self.races.has_been_down(now);
-        let if_cheap = self.cheap_race_after(&watch, snapshot, attempt);
-        if !self.may_race(settings) || now < self.races.not_before || !(watch.is_overdue || is_down || if_cheap.is_some()) {
+        let cheap_after = self.cheap_race_after(&watch, snapshot, attempt);
+        if !self.may_race(settings) || now < self.races.not_before || !(watch.is_overdue || is_down || cheap_after.is_some()) {
             return None;
         }
         let is_held = breakers.hold(self.intent.tenant, now).is_some();
         let is_failing = is_held || self.fails_more_than_others(health, attempt);
         self.races.has_met_fault |= is_failing && self.has_seen_failures(health, attempt, now);
-        let after = match if_cheap {
+        let after = match cheap_after {
             _ if is_down => settings.first_token_timeout_least,
             Some(after) => after,
             None => self.race_after(&watch, is_failing, settings, health, attempt, now)?,
