@@ -92,7 +92,7 @@ fn tiles(range: &str, periods: &[UsageTotals]) -> Markup {
     html! {
         div.tiles {
             (ui::tile(&format!("Availability, {range}"), format::or_dash(total.availability(), format::uptime), &requests, &ratios(UsageTotals::availability)))
-            (ui::tile("Completed by a retry", format::grouped(total.saved_by_retry), "after a failed attempt", &counts(|period| period.saved_by_retry as f64)))
+            (ui::tile("Completed by a retry", format::grouped(total.saved_by_retry), "after a failed or silent attempt", &counts(|period| period.saved_by_retry as f64)))
             (ui::tile("Time to first token, p95", format::or_dash(first_token_p95(&total), format::latency), "all streams", &ratios(first_token_p95)))
             (ui::tile(&format!("Spend, {range}"), ui::money(total.charged), "charged, with fees", &counts(|period| format::usd(period.charged))))
         }

@@ -98,7 +98,7 @@ impl<'a> Finished<'a> {
                 first_token_us: since_received(self.times.first_response_at).filter(|_| context.streamed),
                 is_estimated: bill.estimated,
                 is_rejected_by_provider: self.attempts.last().is_some_and(|last| Addend::is_providers_rejection(last.end.label())),
-                failed_over: Addend::has_failed_over(self.attempts.iter().map(|note| note.end.label())),
+                failed_over: Addend::has_failed_over(self.attempts.iter().map(|note| (note.plan.number, note.end.label()))),
             },
             itemization: Some(&bill.itemization),
             upstream_id: facts.upstream_id.as_deref(),

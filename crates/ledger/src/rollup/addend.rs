@@ -62,10 +62,12 @@ impl Addend<'_> {
         matches!(outcome, "rate_limited" | "model_not_found" | "forbidden")
     }
 
-    /// Whether attempts with these outcomes include a failure and another attempt. A hedge that lost its race, or that a limit of the client
-    /// prevented, is no failure.
-    pub fn has_failed_over<'a>(mut outcomes: impl ExactSizeIterator<Item = &'a str>) -> bool {
-        outcomes.len() > 1 && outcomes.any(|outcome| !matches!(outcome, "success" | "cancelled" | "over_limit"))
+    /// Whether attempts with these numbers and outcomes include a failure and another attempt, or a second one that overtook the first. A second
+    /// attempt that lost, or that a limit of the client prevented, is no failure.
+    pub fn has_failed_over<'a>(mut attempts: impl ExactSizeIterator<Item = (u8, &'a str)>) -> bool {
+        let has_failed =
+            |(number, outcome)| !matches!(outcome, "success" | "cancelled" | "over_limit") || (number == 1 && outcome == "cancelled");
+        attempts.len() > 1 && attempts.any(has_failed)
     }
 }
 
@@ -93,7 +95,7 @@ impl<'a> From<&'a Generation> for Addend<'a> {
             first_token_us: record.first_token_us.filter(|_| record.streamed),
             is_estimated: record.usage_estimated,
             is_rejected_by_provider: record.attempts.last().is_some_and(|last| Addend::is_providers_rejection(&last.outcome)),
-            failed_over: Addend::has_failed_over(record.attempts.iter().map(|attempt| &*attempt.outcome)),
+            failed_over: Addend::has_failed_over(record.attempts.iter().map(|attempt| (attempt.number, &*attempt.outcome))),
         }
     }
 }

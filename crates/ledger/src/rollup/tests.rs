@@ -28,12 +28,13 @@ fn only_streams_have_a_time_to_first_token() {
 #[test]
 fn a_request_is_saved_by_a_retry_when_it_completes_after_a_failure() {
     let saved = |ending, outcomes: &[&str]| {
-        let failed_over = Addend::has_failed_over(outcomes.iter().copied());
+        let failed_over = Addend::has_failed_over(outcomes.iter().enumerate().map(|(at, outcome)| (at as u8 + 1, *outcome)));
         UsageTotals::of(Addend { ending, failed_over, ..Addend::from(&generation()) }).saved_by_retry
     };
     assert_eq!(saved(Ending::Completed, &["server_error", "success"]), 1);
     assert_eq!(saved(Ending::Completed, &["success"]), 0);
-    assert_eq!(saved(Ending::Completed, &["cancelled", "success"]), 0, "a hedge");
+    assert_eq!(saved(Ending::Completed, &["success", "cancelled"]), 0, "a second attempt that lost");
+    assert_eq!(saved(Ending::Completed, &["cancelled", "success"]), 1, "one that overtook a silent attempt");
     assert_eq!(saved(Ending::Failed, &["server_error", "connect"]), 0);
 }
 
