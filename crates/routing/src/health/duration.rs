@@ -179,7 +179,12 @@ impl Durations {
             let domain = domain.copied().unwrap_or_default();
             let pace = Pace { round_trip: domain.round_trip, ..paces.get(&snapshot.endpoint(index).hash).copied().unwrap_or(domain) };
             let by = if pace.is_guess { if is_heard { MeasuredBy::OtherRegions } else { MeasuredBy::Region } } else { by };
-            cell.with(|state| (state.pace, state.pace_by) = (pace, by));
+            cell.with(|state| {
+                // The region learns a distance only from attempts, but this edge's checks of hosts have shown it before.
+                let round_trip = if pace.round_trip == 0 { state.own_round_trip } else { pace.round_trip };
+                state.pace = Pace { round_trip, ..pace };
+                state.pace_by = by;
+            });
         }
     }
 
