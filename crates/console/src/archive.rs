@@ -11,7 +11,7 @@ use secrecy::ExposeSecret;
 use serde::Deserialize;
 use tidegate_admin::read::{RequestKind, RequestList, RequestOutcome, RequestQuery, RequestSort, RequestSummary, SortOrder};
 use tidegate_admin::{AdminError, Result};
-use tidegate_ledger::{Money, PROBES_KEY, RESPONSE_CACHE};
+use tidegate_ledger::{CANARIES_KEY, Money, PROBES_KEY, RESPONSE_CACHE, is_probe_key};
 use tidegate_runtime::http_client::HttpClient;
 
 use crate::config::ClickHouseConfig;
@@ -68,8 +68,9 @@ impl Archive {
         let mut conditions = Conditions::default();
         conditions.add("client_address = {address:String}", "address", query.client_address);
         conditions.add("duration_us >= {duration:UInt64}", "duration", query.min_duration_ms.map(|millis| millis.saturating_mul(1_000)));
-        let lists_probes = query.probes || query.key.as_deref() == Some(PROBES_KEY);
+        let lists_probes = query.probes || query.key.as_deref().is_some_and(is_probe_key);
         conditions.add("key != {probes:String}", "probes", (!lists_probes).then_some(PROBES_KEY));
+        conditions.add("key != {canaries:String}", "canaries", (!lists_probes).then_some(CANARIES_KEY));
         conditions.add("created_ms >= {from:Int64}", "from", Some(time.start));
         conditions.add("created_ms < {until:Int64}", "until", Some(time.end));
         conditions.add("id < {cursor:String}", "cursor", query.cursor.as_ref());

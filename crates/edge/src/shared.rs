@@ -11,7 +11,7 @@ use std::sync::atomic::AtomicUsize;
 
 use arc_swap::ArcSwap;
 use tidegate_admin::read::ByWindow;
-use tidegate_health::edge::{RegionHealth, Uptime, UptimeView};
+use tidegate_health::edge::{Canaries, RegionHealth, Uptime, UptimeView};
 use tidegate_health::record::newest_minute;
 use tidegate_routing::{EndpointId, EndpointIndex, Observations, Sign, Timestamp};
 use tidegate_runtime::clock::Clock;
@@ -117,6 +117,7 @@ pub(crate) struct HealthState {
     pub(crate) region: RegionHealth,
     /// The state of every endpoint, and the time spent in each state.
     pub(crate) uptime: Uptime,
+    pub(crate) canaries: Canaries,
 }
 
 /// What admission reserves and settlement charges.
@@ -162,6 +163,7 @@ impl Shared {
         UptimeView {
             own: &self.health.uptime,
             region: &self.health.region,
+            canaries: &self.health.canaries,
             region_name: &self.region,
             is_in_mesh,
             now: Timestamp(self.clock.micros()),

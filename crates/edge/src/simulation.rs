@@ -9,7 +9,7 @@ use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use tidegate_health::edge::{RegionHealth, Uptime};
+use tidegate_health::edge::{Canaries, RegionHealth, Uptime};
 use tidegate_http::Fields;
 use tidegate_journal::metrics::LedgerMetrics;
 use tidegate_quota::{Gate, GateOptions, SystemClock};
@@ -200,6 +200,7 @@ fn shared(config: EdgeConfig, key_grace: Duration, clock: Clock) -> Arc<Shared> 
             news: Notify::new(),
             region: RegionHealth::default(),
             uptime: Uptime::default(),
+            canaries: Canaries::default(),
         },
         spend: Spend {
             totals: TotalsSource::Local(Arc::clone(ledger.totals()), clock),

@@ -2,6 +2,7 @@
 //!
 //! Nothing here is on the path of a request. Routing only reads the cells that are filled here.
 
+mod canaries;
 mod estimates;
 mod missed_minutes;
 mod region_health;
@@ -12,6 +13,7 @@ mod uptime;
 
 use tidegate_routing::{Endpoint, EndpointIndex, Health, Snapshot};
 
+pub use canaries::{Canaries, Canary};
 pub use estimates::Estimates;
 pub use region_health::{RegionHealth, RegionSummary, Spread};
 pub use reporter::Reporter;

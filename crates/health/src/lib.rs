@@ -5,6 +5,7 @@
 #![warn(missing_docs)]
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod ages;
 pub mod edge;
 pub mod mesh;
 pub mod record;

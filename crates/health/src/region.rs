@@ -14,6 +14,7 @@ mod overview;
 mod reach;
 mod report;
 mod ring;
+mod silences;
 mod summary;
 mod view;
 
@@ -34,6 +35,7 @@ pub use guests::{Forward, Guests};
 pub use overview::SeenEndpoint;
 pub use view::ViewCursor;
 
+use crate::ages::ago;
 use crate::mesh::AgreedHealth;
 use endpoint::{Age, EndpointState};
 use report::Reported;
@@ -69,6 +71,7 @@ pub struct Fleet {
     summaries: Summaries,
     uptime: Recorder,
     reach: reach::Reach,
+    silences: silences::Silences,
     /// Its last update, in Unix seconds.
     observed_at: u64,
     /// What each edge is to probe.
@@ -124,6 +127,8 @@ struct Edge {
     suspect: bool,
     /// Its last checks of the providers' hosts.
     checks: Vec<HostCheck>,
+    /// The endpoints and failure domains at which its canaries are silent, and since when.
+    silent: Vec<(u64, Timestamp)>,
     /// Credentials that providers have rejected at this edge.
     credentials_out: Vec<CredentialOut>,
     /// Fields of requests that endpoints reject, as this edge has learnt.
@@ -187,6 +192,7 @@ impl Fleet {
             summaries: Summaries::default(),
             uptime: Recorder::default(),
             reach: reach::Reach::default(),
+            silences: silences::Silences::default(),
             observed_at: epoch / 1_000,
             doubts: BTreeMap::new(),
             doubts_of_peers: BTreeMap::new(),
@@ -264,6 +270,7 @@ impl Fleet {
             confidence: 0.0,
             suspect: false,
             checks: Vec::new(),
+            silent: Vec::new(),
             credentials_out: Vec::new(),
             rejections: Vec::new(),
         });
@@ -281,6 +288,7 @@ impl Fleet {
         known.seq = report.seq;
         known.suspect = report.suspect;
         report.hosts.iter().for_each(|hosts| known.checks = hosts.all.iter().take(MOST_CHECKS).cloned().collect());
+        known.silent = report.silent.iter().take(MOST_SILENT).map(|silent| (silent.scope, ago(silent.age_ms, now))).collect();
         known.credentials_out.clone_from(&report.credentials_out);
         known.rejections.clone_from(&report.rejections);
         known.confidence = if report.suspect { 0.0 } else { f64::from(report.confidence.min(100)) / 100.0 };
@@ -298,6 +306,9 @@ impl Fleet {
             latest.truncate(TimedOut::MOST_AT_ONCE - 1);
             latest.push_front(*request);
             *count += 1;
+        }
+        if !report.suspect && age == Age::New {
+            self.take_served_canaries(report, now);
         }
         if !report.suspect {
             self.take_observations(&name, report, age, now);
@@ -339,11 +350,12 @@ impl Fleet {
     }
 
     fn tick(&mut self, agreed: &AgreedHealth, now: Timestamp) -> bool {
-        let before = (self.version, self.paces.1, self.edges());
+        let before = (self.version, self.paces.1, self.silences.version, self.edges());
         self.edges.count(now);
         self.breakers.expire(now);
         self.endpoints.values_mut().for_each(|state| state.look(&self.edges, now));
         self.hear(agreed, now);
+        self.judge_silences(now);
         if now.since(self.failing.1) >= RATES_EVERY {
             let witnesses = self.witnesses();
             self.failing = (self.failure_rates.notable(witnesses, now), now);
@@ -354,7 +366,7 @@ impl Fleet {
         self.publish(now);
         let agreed_now_ms = self.agreed.now_ms(now);
         self.summaries.refresh(&self.region, (&self.endpoints, &self.uptime), agreed, agreed_now_ms, now);
-        before != (self.version, self.paces.1, self.edges()) || !self.breakers.open().is_empty()
+        before != (self.version, self.paces.1, self.silences.version, self.edges()) || !self.breakers.open().is_empty()
     }
 
     /// Edges that reported in the last ten seconds: those that trust themselves, and those that do not.
@@ -408,6 +420,7 @@ const MOST_EDGES: usize = 5_000;
 const MOST_ENDPOINTS: usize = 20_000;
 /// More than an edge makes.
 const MOST_CHECKS: usize = 64;
+const MOST_SILENT: usize = 256;
 /// Reports that wait for the next exchange: 5,000 edges for 250 ms.
 const MOST_OUTGOING: usize = 5_000;
 /// An edge without a report for this long does not count.

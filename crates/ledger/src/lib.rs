@@ -47,7 +47,7 @@ pub use option::{PriceOption, PriceOptions, PriceTime};
 pub use price::{PriceOverride, PriceTable, UtcWindow};
 pub use retention_clock::RetentionClock;
 pub use rollup::{
-    Addend, BudgetMark, FIRST_TOKEN_BOUNDS_MS, Facet, Facets, Filter, Increments, ItemName, PROBES_KEY, Period, RESPONSE_CACHE,
-    RecentTotals, Retention, Row, RunningTotals, UsageTotals, abandoned_key, is_own_key, shadow_key,
+    Addend, BudgetMark, CANARIES_KEY, FIRST_TOKEN_BOUNDS_MS, Facet, Facets, Filter, Increments, ItemName, PROBES_KEY, Period,
+    RESPONSE_CACHE, RecentTotals, Retention, Row, RunningTotals, UsageTotals, abandoned_key, is_own_key, is_probe_key, shadow_key,
 };
 pub use usage::{Metered, Usage};

@@ -380,9 +380,17 @@ const HOUR_MS: u64 = 3_600_000;
 const DAY_MS: u64 = 24 * HOUR_MS;
 /// The key under which the gateway's own paid probes are counted.
 pub const PROBES_KEY: &str = "(probes)";
+/// The same for canaries, which have a budget of their own.
+pub const CANARIES_KEY: &str = "(canaries)";
+
+/// Whether probes or canaries are counted under this key.
+pub fn is_probe_key(key: &str) -> bool {
+    key == PROBES_KEY || key == CANARIES_KEY
+}
+
 /// Whether the gateway's own requests are counted under this key: its probes, shadow traffic, or attempts that it has abandoned.
 pub fn is_own_key(key: &str) -> bool {
-    key == PROBES_KEY || key.starts_with("(shadow:") || key.starts_with("(abandoned:")
+    is_probe_key(key) || key.starts_with("(shadow:") || key.starts_with("(abandoned:")
 }
 
 /// The key under which attempts are counted that a provider bills and no client has caused.

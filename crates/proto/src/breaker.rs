@@ -14,8 +14,8 @@ impl ScopeEvidence {
             attempt: one.attempt,
             started_ms: age(one.started, now),
             age_ms: age(one.at, now),
-            overdue: matches!(one.kind, FailureKind::Overdue | FailureKind::PastMedian),
-            weak: one.kind == FailureKind::PastMedian,
+            overdue: one.kind == FailureKind::Overdue,
+            weak: false,
             connect: one.kind == FailureKind::Connect,
             in_stream: one.phase == Phase::Stream,
             group: one.group,
@@ -35,7 +35,6 @@ impl ScopeEvidence {
             started: ago(one.started_ms, now),
             at: ago(one.age_ms, now),
             kind: match one {
-                FailedAttempt { weak: true, .. } => FailureKind::PastMedian,
                 FailedAttempt { overdue: true, .. } => FailureKind::Overdue,
                 FailedAttempt { connect: true, .. } => FailureKind::Connect,
                 _ => FailureKind::Error,
@@ -44,7 +43,7 @@ impl ScopeEvidence {
             group: one.group,
             tenant: one.tenant,
         };
-        let failures = self.failures.iter().take(BreakerReport::MAX_FAILURES).map(failure).collect();
+        let failures = self.failures.iter().filter(|one| !one.weak).take(BreakerReport::MAX_FAILURES).map(failure).collect();
         BreakerReport { scope, groups, started, completed, flowing, tenant, is_shared: shared, failures }
     }
 }

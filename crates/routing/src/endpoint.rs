@@ -62,6 +62,8 @@ pub struct EndpointSpec {
     pub is_of_author: bool,
     /// It is an inference server with few slots, at which a request may wait for others.
     pub has_queue: bool,
+    /// Whether a request of a few tokens can show that it works. An image is too expensive, and audio needs a voice or a recording.
+    pub can_be_probed: bool,
     /// This edge's region prefers its provider.
     pub is_preferred: bool,
     /// The only organization that it serves.
@@ -89,6 +91,7 @@ impl EndpointSpec {
             is_aggregated: false,
             is_of_author: false,
             has_queue: false,
+            can_be_probed: true,
             drained: false,
             pinned: false,
             is_preferred: false,
@@ -100,6 +103,13 @@ impl EndpointSpec {
             prior_first_token: None,
             prior_tokens_per_second: None,
         }
+    }
+}
+
+impl Endpoint {
+    /// Whether a silent canary would say anything. At a server with a queue, it may wait behind a long request.
+    pub fn takes_canaries(&self) -> bool {
+        self.can_be_probed && !self.has_queue && !self.drained && self.tier != Tier::Flex
     }
 }
 

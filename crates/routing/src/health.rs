@@ -6,6 +6,7 @@
 mod account;
 mod baseline;
 mod breaker;
+mod canary;
 mod cell;
 mod duration;
 mod ewma;
@@ -41,6 +42,7 @@ pub use breaker::{
     BreakerReport, BreakerState, CONFIRMING_ERRORS, Failure, FailureKind, Opening, Phase, RegionBreakers, domain_id, quorum,
 };
 pub(crate) use breaker::{Cause, SharedBreaker, Threshold};
+pub use canary::{CanaryInbox, CanaryWanted, DomainMember, ProbeResult, was_hang};
 pub(crate) use cell::{Context, EndpointCell, State};
 pub use duration::{Durations, EndpointIds, MeasuredBy, Pace, Paces, Part, Timing};
 pub use failure_rate::{FailureRate, FailureRates, Tally};
@@ -79,6 +81,7 @@ pub struct Health {
     names: Names,
     hedges: Arc<HedgeBudget>,
     timed_out: Arc<timed_out::TimedOutTable>,
+    canaries: Arc<parking_lot::Mutex<CanaryInbox>>,
     /// The most serious [`News`] since the last [`Health::take_news`], as its number; 0 for none.
     news: Arc<AtomicU8>,
     /// Of the region, this one included; 0 while none is heard.
@@ -150,6 +153,7 @@ impl Health {
             names,
             hedges: previous.map_or_else(Arc::default, |health| Arc::clone(&health.hedges)),
             timed_out: previous.map_or_else(Arc::default, |health| Arc::clone(&health.timed_out)),
+            canaries: previous.map_or_else(Arc::default, |health| Arc::clone(&health.canaries)),
             news: previous.map_or_else(Arc::default, |health| Arc::clone(&health.news)),
             edges: previous.map_or(0, |health| health.edges.load(Ordering::Relaxed)).into(),
             settings: settings.clone(),
@@ -260,6 +264,8 @@ impl Health {
                 observations.add(Sign::Served, context.started);
                 observations.add(Sign::Finished, now);
                 state.failed_requests().served(context.fingerprint);
+                let price = &snapshot.endpoint(endpoint).price;
+                state.measured.get_or_insert_default().spend += price.expected(outcome.prompt_tokens, outcome.output_tokens.unwrap_or(0));
             }
             state.learn(outcome, context, settings, now);
         });

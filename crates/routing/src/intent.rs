@@ -137,6 +137,8 @@ pub struct Probe {
     pub endpoint: EndpointIndex,
     /// With which account. It goes there whatever the endpoint's health is.
     pub credential: CredentialIndex,
+    /// Whether it is a canary. Its failure is only a guess, and does not count for uptime.
+    pub is_canary: bool,
 }
 
 /// The API and service tier of a request. A rejection says nothing about those of another scope.

@@ -72,11 +72,11 @@ pub use explain::{Candidate, Summary};
 pub use filter::{Constraint, Excluded, Exclusion, NoRoute, NoRouteCode};
 pub use gate::Gate;
 pub use health::{
-    BreakerReport, BreakerState, CONFIRMING_ERRORS, CredentialView, Durations, EndpointIds, EndpointView, Failure, FailureCause,
-    FailureKind, FailureRate, FailureRates, Health, Histogram, HistogramError, Increment, Log8, MeasuredBy, News, Note, NoteKind,
-    Observation, Observations, ObservedState, Opening, OutageCause, Pace, Paces, Part, Percentiles, Phase, ProbeRoute, RegionBreakers,
-    RegionTimes, RegionVerdict, SelfTest, SelfVerdict, Sight, Sign, StateReason, Status, Tally, TimedOut, Timing, UptimeWindow, domain_id,
-    quorum,
+    BreakerReport, BreakerState, CONFIRMING_ERRORS, CanaryInbox, CanaryWanted, CredentialView, DomainMember, Durations, EndpointIds,
+    EndpointView, Failure, FailureCause, FailureKind, FailureRate, FailureRates, Health, Histogram, HistogramError, Increment, Log8,
+    MeasuredBy, News, Note, NoteKind, Observation, Observations, ObservedState, Opening, OutageCause, Pace, Paces, Part, Percentiles,
+    Phase, ProbeResult, ProbeRoute, RegionBreakers, RegionTimes, RegionVerdict, SelfTest, SelfVerdict, Sight, Sign, StateReason, Status,
+    Tally, TimedOut, Timing, UptimeWindow, domain_id, quorum, was_hang,
 };
 pub use id::{CredentialIndex, EndpointId, EndpointIndex, ModelIndex, ProviderIndex, Timestamp};
 pub use intent::{Affinity, Intent, LimitScope, Mode, Needs, Placement, PoorQuality, Probe, ReasoningEffort, Strategy, TierChoice};

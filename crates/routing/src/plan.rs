@@ -5,6 +5,7 @@
 
 mod accounts;
 mod alive;
+mod canary;
 mod candidate;
 mod capacity;
 mod classify;
@@ -33,7 +34,7 @@ use smallvec::SmallVec;
 use self::candidate::{
     Candidate, CandidateState, Rank, has_cache_to_lose, hashed_conversation, is_comparable, rank_by_training, sticky_endpoint, strategy_of,
 };
-use self::classify::Disputed;
+use self::classify::{Disputed, FirstError};
 use self::decide::{Ruling, Scene, decide};
 use self::exhausted::reason_of;
 use self::failover::can_absorb_failover;
@@ -69,6 +70,7 @@ pub struct Plan {
     /// See [`Plan::hold_back`].
     held_back: Vec<(EndpointIndex, CredentialIndex)>,
     disputed: Vec<Disputed>,
+    first_error: Option<FirstError>,
     used_providers: SmallVec<ProviderIndex, 4>,
     same_endpoint: Option<EndpointIndex>,
     fallbacks: Fallbacks,
@@ -212,6 +214,7 @@ impl Plan {
             tried_credentials: SmallVec::new(),
             held_back: Vec::new(),
             disputed: Vec::new(),
+            first_error: None,
             used_providers: SmallVec::new(),
             same_endpoint: None,
             fallbacks,
@@ -561,7 +564,7 @@ impl Plan {
             credential: chosen.credential,
             first_token_timeout,
             check_after: self
-                .first_check(baseline, snapshot.settings())
+                .overdue_after(baseline, snapshot.settings())
                 .min(snapshot.settings().first_token_timeout_least)
                 .min(Self::MIN_OVERDUE_PAUSE)
                 .min(first_token_timeout),

@@ -181,6 +181,11 @@ impl Default for Settings {
 }
 
 impl Settings {
+    /// Whether canaries are sent beside attempts that wait.
+    pub fn sends_canaries(&self) -> bool {
+        self.early_failover && self.probe_spend_per_day > 0.0
+    }
+
     /// Names of settings that no longer exist. Files and stored revisions may still have them, so readers skip them, whatever their value.
     /// Never give a new setting one of these names.
     pub const RETIRED: [&str; 36] = [

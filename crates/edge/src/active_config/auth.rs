@@ -227,8 +227,8 @@ impl Principal {
     }
 
     /// The edge itself, as the principal of probes or shadow traffic: nobody's key, with a limit of its own.
-    pub(crate) fn of_gateway(name: &str, limit: Limit) -> Self {
-        let own = KeyPolicy { limits: vec![limit], on_store_down: StoreDown::Closed, ..KeyPolicy::default() };
+    pub(crate) fn of_gateway(name: &str, limit: Option<Limit>) -> Self {
+        let own = KeyPolicy { limits: limit.into_iter().collect(), on_store_down: StoreDown::Closed, ..KeyPolicy::default() };
         Self {
             name: name.into(),
             public_id: name.into(),

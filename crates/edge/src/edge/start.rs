@@ -6,7 +6,7 @@ use std::sync::atomic::AtomicUsize;
 use arc_swap::ArcSwap;
 use tidegate_admin::operations::Operations;
 use tidegate_admin::{Access, Routes};
-use tidegate_health::edge::{RegionHealth, Uptime};
+use tidegate_health::edge::{Canaries, RegionHealth, Uptime};
 use tidegate_runtime::mesh::Identity;
 use tidegate_runtime::ops::{BuildInfo, Readiness};
 use tidegate_runtime::proxy::ProxyVariables;
@@ -140,6 +140,7 @@ impl Edge {
                 news: Notify::new(),
                 region: RegionHealth::default(),
                 uptime: Uptime::default(),
+                canaries: Canaries::default(),
             },
             spend: Spend {
                 totals,

@@ -26,6 +26,8 @@ pub(crate) struct FailedAttempts {
     models: Vec<String>,
     /// The day on which the first of them retires, in Unix seconds.
     pub(crate) retires: Option<u64>,
+    /// Whether the region cannot reach its providers.
+    pub(crate) is_region_cut_off: bool,
     /// The stream had begun.
     midstream: bool,
     /// The rejection by a client's limit for a provider or a model; of several, the one whose limit has room again first.
@@ -64,6 +66,7 @@ impl FailedAttempts {
             unblocked_in: None,
             models: Vec::new(),
             retires: None,
+            is_region_cut_off: false,
             midstream: false,
             rejected: None,
             is_final: false,
@@ -175,7 +178,7 @@ impl FailedAttempts {
                 .available("model_unavailable_upstream", self.models.clone())
         } else if all(is_outage) {
             Fault {
-                retry_after,
+                retry_after: retry_after.or(self.is_region_cut_off.then_some(BALANCER_WAIT)),
                 is_transient,
                 ..Fault::of(ErrorType::ProviderOverloaded, "Every provider of this model that was tried failed.")
             }
@@ -305,6 +308,9 @@ impl Tried {
 }
 
 /// Five-hundreds and silence: waiting may help.
+/// By then, a load balancer has moved the client to another region.
+const BALANCER_WAIT: Duration = Duration::from_secs(10);
+
 fn is_outage(end: AttemptEnd) -> bool {
     matches!(
         end,

@@ -167,7 +167,7 @@ fn max_wait(generation: &mut Generation, limit: &Limit) -> Duration {
 fn take_pass(generation: &mut Generation, load: Load, attempt: &AttemptPlan, limit: &Limit, earned: Option<Pass>) -> bool {
     let claim = generation.claim(limit, load.max_output);
     // An endpoint that is down would stay so without its probes.
-    let is_probe = attempt.probe || (generation.context.is_internal && *generation.context.principal.name == *tidegate_ledger::PROBES_KEY);
+    let is_probe = attempt.probe || (generation.context.is_internal && tidegate_ledger::is_probe_key(&generation.context.principal.name));
     let earned = earned.filter(|pass| Arc::ptr_eq(pass.gate(), &limit.gate));
     let pass = earned.or_else(|| if is_probe { Some(limit.gate.pass(claim)) } else { limit.gate.try_pass(claim) });
     pass.map(|pass| generation.hold(attempt, pass)).is_some()

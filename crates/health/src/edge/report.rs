@@ -4,11 +4,13 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use tidegate_proto::v1::{
-    CredentialOut, EndpointObservations, FieldRejection, HealthReport, HostChecks, MissedMinute, ReportCell, ScopeEvidence,
+    CredentialOut, EndpointObservations, FieldRejection, HealthReport, HostChecks, MissedMinute, ReportCell, ScopeEvidence, ServedCanary,
+    SilentScope,
 };
 use tidegate_routing::{EndpointId, EndpointIndex, News, Observations, Timestamp};
 
 use super::Routing;
+use crate::ages::millis;
 
 /// Reports on their way.
 pub(super) struct Reports {
@@ -34,6 +36,9 @@ pub(super) struct Reports {
     pub(super) unix_seconds: u64,
     /// Likewise the last checks of hosts.
     pub(super) hosts: Option<HostChecks>,
+    /// Likewise what canaries have found.
+    pub(super) silent: Vec<SilentScope>,
+    pub(super) served_canaries: Vec<ServedCanary>,
 }
 
 impl Reports {
@@ -51,6 +56,8 @@ impl Reports {
             observations: Vec::new(),
             unix_seconds: 0,
             hosts: None,
+            silent: Vec::new(),
+            served_canaries: Vec::new(),
         }
     }
 
@@ -64,7 +71,11 @@ impl Reports {
         let timed_out: Vec<u64> = routing.health.take_timed_out().iter().map(|request| request.0).collect();
         let is_empty =
             cells.is_empty() && evidence.is_empty() && timed_out.is_empty() && self.quality.is_empty() && self.observations.is_empty();
-        if is_empty && self.sent.is_some_and(|sent| now.since(sent) < HEARTBEAT) {
+        if is_empty
+            && self.silent.is_empty()
+            && self.served_canaries.is_empty()
+            && self.sent.is_some_and(|sent| now.since(sent) < HEARTBEAT)
+        {
             return None;
         }
         self.seq += 1;
@@ -84,6 +95,8 @@ impl Reports {
             missed: std::mem::take(&mut self.missed),
             window_start,
             timed_out,
+            silent: std::mem::take(&mut self.silent),
+            served_canaries: std::mem::take(&mut self.served_canaries),
             hosts: self.hosts.take(),
             observations: self.observations.drain(..).map(|(id, all)| EndpointObservations::of(id, &all, window_start)).collect(),
             evidence: evidence.iter().map(|report| ScopeEvidence::of(report, now)).collect(),
@@ -139,10 +152,6 @@ fn credentials_out(routing: Routing<'_>, now: Timestamp) -> impl Iterator<Item =
             Some(CredentialOut { provider: provider.slug().into(), credential: credential.name().into(), reason: reason.as_str().into() })
         })
     })
-}
-
-fn millis(span: Duration) -> u32 {
-    u32::try_from(span.as_millis()).unwrap_or(u32::MAX)
 }
 
 /// Two seconds of reports, and some that did not wait: more than any round trip to a control node, and the acknowledgement's wait for the

@@ -72,6 +72,9 @@ impl Reporter {
             self.reports.unix_seconds = uptime.unix_seconds();
             self.reports.hosts = Some(HostChecks { all: uptime.own.checks() });
         }
+        // Their ages are those of now, so none is kept for a later report.
+        self.reports.silent = uptime.canaries.silent(uptime.now);
+        self.reports.served_canaries = uptime.canaries.take_served(uptime.now);
 
         let suspect = self.verdict().suspect;
         let report = self.reports.next(routing, self.confidence(suspect, uptime.now), suspect, uptime.now)?;
@@ -87,6 +90,7 @@ impl Reporter {
     /// Takes in what the region says, and passes it on to routing.
     pub fn heard(&mut self, view: HealthView, uptime: UptimeView<'_>, routing: Routing<'_>) {
         self.reports.acknowledged(view.acknowledged);
+        uptime.canaries.heard(&view.silent, &view.served_canaries, uptime.now);
         uptime.region.apply_view(view, routing, uptime.now);
     }
 

@@ -9,9 +9,9 @@ use parking_lot::Mutex;
 use tidegate_proto::v1::{Diagnosis, HostCheck, MissedMinute};
 use tidegate_routing::{EndpointId, EndpointIndex, Observations, ObservedState, Status, Timestamp, UptimeWindow};
 
-use super::Routing;
 use super::missed_minutes::MissedMinutes;
 use super::region_health::RegionHealth;
+use super::{Canaries, Routing};
 
 /// A fault of the region that returns within so many seconds is the same one.
 pub const SAME_FAULT: u64 = 20;
@@ -53,6 +53,8 @@ pub struct UptimeView<'a> {
     pub own: &'a Uptime,
     /// What its control node says.
     pub region: &'a RegionHealth,
+    /// This edge's canaries.
+    pub canaries: &'a Canaries,
     /// The name of its region.
     pub region_name: &'a str,
     /// Whether it has control nodes.
@@ -125,8 +127,10 @@ impl UptimeView<'_> {
 
     /// Routing acts on the states that this edge shows.
     pub(super) fn tell_routing(self, routing: Routing<'_>) {
+        let unreachable = self.own.fault().map(|fault| fault.providers).unwrap_or_default();
         let mut out = Vec::new();
         for (index, endpoint) in routing.endpoints() {
+            routing.health.set_unreachable(index, unreachable.iter().any(|slug| slug == routing.provider_slug(index)));
             let status = self.status(endpoint.id());
             routing.health.set_status(index, &status, self.now);
             out.extend(status.is_out().then_some(endpoint.id()));
@@ -176,12 +180,13 @@ impl UptimeView<'_> {
         of_region.unwrap_or_else(|| self.own.0.lock().recorder.doubts())
     }
 
-    /// The slugs of the providers that have an endpoint in doubt or out.
+    /// The slugs of the providers that have an endpoint that is in doubt, silent or out.
     pub fn troubled_providers(self, routing: Routing<'_>) -> BTreeSet<String> {
+        let silent = self.canaries.silent(self.now).into_iter().map(|silent| EndpointId(silent.scope));
         let mut doubts = self.doubts();
         let own = self.own.0.lock();
         doubts.extend(own.recorder.doubts());
-        let in_doubt = doubts.iter().map(|doubt| doubt.endpoint).chain(own.out.iter().copied());
+        let in_doubt = doubts.iter().map(|doubt| doubt.endpoint).chain(own.out.iter().copied()).chain(silent);
         in_doubt.filter_map(|id| Some(routing.provider_slug(routing.health.endpoint_known_as(id)?).to_owned())).collect()
     }
 

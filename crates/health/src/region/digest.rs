@@ -26,9 +26,12 @@ impl Fleet {
         let mut urgent = false;
         for (id, state) in self.endpoints.iter_mut().filter(|_| self.concludes) {
             let mut cell = state.digest(*id, now);
-            if state.status.state == ObservedState::Down {
-                cell.outage = self.domains.get(id).copied().filter(|domain| self.breakers.has_streak(*domain)).unwrap_or(id.0);
-            }
+            let domain = self.domains.get(id).copied();
+            let silent = self.silences.scope_of(*id, domain);
+            cell.outage = match state.status.state {
+                ObservedState::Down => domain.filter(|domain| self.breakers.has_streak(*domain)).or(silent).unwrap_or(id.0),
+                _ => silent.unwrap_or(0),
+            };
             if let Some(pace) = self.paces.0.get(&id.0).filter(|pace| !pace.is_guess) {
                 cell.halvings = pace.halvings.into();
             }
@@ -138,6 +141,8 @@ pub(super) fn guesses(agreed: &AgreedHealth, now_ms: u64) -> BTreeMap<u64, u8> {
 pub(super) struct Outages {
     /// Endpoints and failure domains in other regions.
     elsewhere: BTreeSet<u64>,
+    /// Those that do not respond there, by proof or by canaries.
+    pub(super) silent_elsewhere: BTreeSet<u64>,
     /// In this region, with the reason.
     pub(super) here: BTreeMap<EndpointId, Option<StateReason>>,
 }
@@ -148,7 +153,13 @@ impl Outages {
         let mut outages = Outages::default();
         let mut unreachable = BTreeMap::new();
         for (region, cell, at_ms) in agreed.cells() {
-            if state_at(cell, now_ms.saturating_sub(at_ms)) != ObservedState::Down {
+            let age_ms = now_ms.saturating_sub(at_ms);
+            let is_down = state_at(cell, age_ms) == ObservedState::Down;
+            let is_silent = cell.outage != 0 && (!is_down || state_reason(cell.reason) == Some(StateReason::NotResponding));
+            if is_silent && !cell.ours && region != here && Duration::from_millis(age_ms) <= CELL_LIFETIME {
+                outages.silent_elsewhere.extend([cell.endpoint, cell.outage]);
+            }
+            if !is_down {
                 continue;
             }
             if region == here {

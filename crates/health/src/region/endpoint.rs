@@ -22,7 +22,7 @@ pub(super) struct EndpointState {
     /// Of the edges' last attempts in the last minute.
     witnesses: Witnesses,
     /// The Unix second in which the newest attempt began that was served at any edge.
-    served: u64,
+    pub(super) served: u64,
     sketches: SketchRing,
     pub(super) recent: Recent,
     /// Its last failures were failed connections.

@@ -20,6 +20,7 @@ pub struct ViewCursor {
     acknowledged: u64,
     timed_out: u64,
     paces: Option<u64>,
+    silences: u64,
     edges: (u32, u32),
     open: BTreeMap<u64, Opening>,
     sent: Option<Timestamp>,
@@ -43,6 +44,7 @@ impl Fleet {
         let news = full
             || cursor.paces != paces
             || cursor.open != *open
+            || cursor.silences != self.silences.version
             || cursor.timed_out != self.timed_out.1
             || cursor.version != self.version
             || !summaries.is_empty()
@@ -68,6 +70,8 @@ impl Fleet {
             paces: (cursor.paces != paces).then(|| (&self.paces.0).into()),
             timed_out: self.timed_out.0.iter().take((self.timed_out.1 - cursor.timed_out) as usize).copied().collect(),
             doubts: self.doubts_for(edge),
+            silent: self.silences.silent(now),
+            served_canaries: self.silences.served(now),
             outages: open.iter().map(|(scope, opening)| OutageCell::of(*scope, opening, now)).collect(),
             failure_rates: self.failing.0.iter().map(|rate| FailureRateCell { scope: rate.scope, percent: rate.percent.into() }).collect(),
         };
@@ -78,6 +82,7 @@ impl Fleet {
             acknowledged,
             timed_out: self.timed_out.1,
             paces,
+            silences: self.silences.version,
             edges: self.edges(),
             open: open.clone(),
             sent: Some(now),

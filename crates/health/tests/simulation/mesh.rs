@@ -1,7 +1,7 @@
 //! Edges, their regions' control nodes and a leader. The crates `health` and `routing` make every decision.
 //!
 //! This module only stands in for sockets, timers and Raft: messages take the time that a network would, and an entry that of a quorum. Hosts are
-//! not checked, and probes cost nothing. Everything random comes from one seed.
+//! not checked. Everything random comes from one seed.
 
 mod edge;
 mod lies;
@@ -71,6 +71,7 @@ pub(crate) struct Entry {
 
 enum Event {
     Renew { edge: usize },
+    Canaries { edge: usize },
     ReportDue { edge: usize },
     ProbeEnded(Box<SentProbe>),
     Judge { node: usize },
@@ -140,6 +141,7 @@ impl Mesh {
     fn handle(&mut self, event: Event, upstream: &mut dyn Upstream) {
         match event {
             Event::Renew { edge } => self.renew(edge, upstream),
+            Event::Canaries { edge } => self.send_canaries(edge, upstream),
             Event::ReportDue { edge } => self.report(edge),
             Event::ProbeEnded(probe) => self.end_probe(*probe),
             Event::Judge { node } => self.judge(node),

@@ -2,6 +2,7 @@
 //!
 //! `docs/internals/testing.md` has the command for the whole scoreboard, and `docs/internals/routing-scoreboard.md` its results.
 
+mod calm;
 mod clients;
 mod envoy;
 mod incidents;

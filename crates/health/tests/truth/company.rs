@@ -227,7 +227,7 @@ impl Company {
             let model = snapshot.endpoint(endpoint).model();
             let credential = snapshot.provider(snapshot.endpoint(endpoint).provider()).credentials().next().unwrap().0;
             let intent = Intent {
-                probe: Some(Probe { endpoint, credential }),
+                probe: Some(Probe { endpoint, credential, is_canary: false }),
                 is_unobserved: true,
                 max_attempts: 1,
                 ..Intent::new(model, start + PROBE_TIMEOUT, second)

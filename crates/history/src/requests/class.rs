@@ -1,7 +1,7 @@
 //! The classes of requests. Each has its own budget of rate and of size.
 
 use tidegate_admin::read::{RequestOutcome, RequestQuery};
-use tidegate_ledger::{Ending, PROBES_KEY};
+use tidegate_ledger::{Ending, is_probe_key};
 use tidegate_proto::v1::GenerationRecord;
 
 /// A class of requests. The numbers are stored, and sent to control nodes.
@@ -15,7 +15,7 @@ pub enum Class {
     Rejected = 2,
     /// Rejected, without one. Anybody can send these.
     Anonymous = 3,
-    /// The gateway's own probes.
+    /// The gateway's own probes and canaries.
     Probe = 4,
 }
 
@@ -25,7 +25,7 @@ impl Class {
 
     /// The class of a request whose record has this key and ending, and so many attempts.
     pub fn new(key: &[u8], ending: &[u8], attempts: usize) -> Self {
-        if key == PROBES_KEY.as_bytes() {
+        if str::from_utf8(key).is_ok_and(is_probe_key) {
             Self::Probe
         } else if ending == RequestOutcome::Rejected.as_str().as_bytes() {
             if key.is_empty() { Self::Anonymous } else { Self::Rejected }
@@ -57,7 +57,7 @@ impl Class {
         use RequestOutcome::{Cached, Cancelled, Completed, Cut, Failed, Flagged, Rejected, Retried, Unserved};
         let has_owner = query.key.is_some() || query.keys.is_some() || query.organisation.is_some() || query.workspace.is_some();
         match (self, query.outcome) {
-            (Self::Probe, _) => query.probes || query.key.as_deref() == Some(PROBES_KEY),
+            (Self::Probe, _) => query.probes || query.key.as_deref().is_some_and(is_probe_key),
             (Self::Anonymous, _) if has_owner || query.user.is_some() => false,
             (_, None | Some(Flagged)) => true,
             (Self::Served, Some(outcome)) => matches!(outcome, Completed | Cached),

@@ -287,6 +287,31 @@ pub struct HealthReport {
     /// About once a second.
     #[prost(message, optional, tag = "16")]
     pub hosts: ::core::option::Option<HostChecks>,
+    /// Every endpoint and failure domain at which this edge's canaries are silent now.
+    #[prost(message, repeated, tag = "17")]
+    pub silent: ::prost::alloc::vec::Vec<SilentScope>,
+    /// The canaries and probes that were served since the last report.
+    #[prost(message, repeated, tag = "18")]
+    pub served_canaries: ::prost::alloc::vec::Vec<ServedCanary>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SilentScope {
+    /// An endpoint's id, or `tidegate_routing::domain_id`.
+    #[prost(fixed64, tag = "1")]
+    pub scope: u64,
+    /// Time since the first of the silent canaries was sent.
+    #[prost(uint32, tag = "2")]
+    pub age_ms: u32,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ServedCanary {
+    #[prost(fixed64, tag = "1")]
+    pub endpoint: u64,
+    /// Time since it was sent.
+    #[prost(uint32, tag = "2")]
+    pub age_ms: u32,
+    #[prost(uint32, tag = "3")]
+    pub took_ms: u32,
 }
 /// See `tidegate_routing::Observations`.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -386,7 +411,7 @@ pub struct FailedAttempt {
     /// Time since it began.
     #[prost(uint32, tag = "7")]
     pub started_ms: u32,
-    /// It has only outlasted the median.
+    /// From edges of 0.6.0: it has only outlasted the median, and does not count.
     #[prost(bool, tag = "8")]
     pub weak: bool,
     /// It could not connect.
@@ -578,6 +603,12 @@ pub struct HealthView {
     /// In every view, except from a node that has just started.
     #[prost(message, optional, tag = "17")]
     pub reach: ::core::option::Option<ReachView>,
+    /// Where the canaries of this region's edges or of other regions are silent, in every view.
+    #[prost(message, repeated, tag = "18")]
+    pub silent: ::prost::alloc::vec::Vec<SilentScope>,
+    /// The newest canary of each endpoint that was served in the last seconds.
+    #[prost(message, repeated, tag = "19")]
+    pub served_canaries: ::prost::alloc::vec::Vec<ServedCanary>,
 }
 /// One endpoint as the region sees it, and what other regions add.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -713,7 +744,7 @@ pub struct HealthCell {
     pub state: i32,
     #[prost(enumeration = "StateReason", tag = "13")]
     pub reason: i32,
-    /// While it is down: the id of its failure domain if the attempts of all that fail, or else its own. Otherwise 0.
+    /// While it is down, or its canaries are silent: the id of its failure domain if all of that fails, or else its own. Otherwise 0.
     #[prost(fixed64, tag = "14")]
     pub outage: u64,
     /// See `tidegate_routing::Pace`. Never a guess.

@@ -45,8 +45,6 @@ pub(crate) struct Wait {
 /// The usual wait of one kind.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Baseline {
-    /// Median, seconds.
-    pub(crate) p50: f64,
     /// 95th percentile, seconds.
     pub(crate) p95: f64,
 }
@@ -91,12 +89,12 @@ impl Baselines {
     pub(crate) fn of(&self, kind: WaitKind) -> Option<Baseline> {
         let own = self.tail(kind);
         if let Some(tail) = own.filter(|tail| tail.is_known()) {
-            return Some(Baseline { p50: tail.p50, p95: tail.p95 });
+            return Some(Baseline { p95: tail.p95 });
         }
         let longest = own.map_or(0.0, Tail::longest);
         let of_region = kind.first_token_class().zip(self.region.first_token).map(|(class, [_, p95])| f64::from(p95) * CLASS_RATIO[class]);
         let p95 = of_region.or_else(|| own.filter(|tail| tail.samples >= FEW_SAMPLES).map(|_| longest * FEW_SAMPLES_MARGIN))?;
-        Some(Baseline { p50: p95, p95: p95.max(longest) })
+        Some(Baseline { p95: p95.max(longest) })
     }
 
     fn tail(&self, kind: WaitKind) -> Option<&Tail> {

@@ -64,8 +64,6 @@ pub enum FailureKind {
     Error,
     /// It has waited far longer than usual.
     Overdue,
-    /// It has only outlasted the median. That takes 4 times as many attempts, but they are there long before any is overdue.
-    PastMedian,
 }
 
 /// One attempt that has failed or keeps its client waiting.
@@ -112,7 +110,7 @@ struct Breaker {
     /// Oldest first.
     entries: Vec<Entry>,
     opening: Option<Opening>,
-    /// The weight that has opened it.
+    /// The number of failures that has opened it.
     needed: usize,
 }
 
@@ -123,7 +121,7 @@ impl Breaker {
         self.entries.drain(..self.entries.len().saturating_sub(MAX_ENTRIES - 1));
         self.entries.push(Entry { failure, edge, is_reported: false });
         if let Some(found) = self.judge(failure.phase, threshold) {
-            self.needed = threshold.failures as usize * WEIGHT;
+            self.needed = threshold.failures as usize;
             self.opening = Some(found);
         }
     }
@@ -131,7 +129,7 @@ impl Breaker {
     fn judge(&self, phase: Phase, threshold: Threshold) -> Option<Opening> {
         let entries = || self.entries.iter().filter(|entry| entry.failure.phase == phase);
         let failures = || entries().map(|entry| &entry.failure);
-        if self.weight(phase) < threshold.failures as usize * WEIGHT
+        if self.count(phase) < threshold.failures as usize
             || !has_distinct(failures().map(|one| one.group), threshold.groups)
             || !has_distinct(entries().map(|entry| entry.edge), threshold.edges)
             || (threshold.edges > 1 && !is_confirmed(entries()))
@@ -139,10 +137,10 @@ impl Breaker {
             return None;
         }
 
-        // They are one tenant's if all the rest weighs no more than one failure. Then that tenant has one of the first few.
+        // They are one tenant's if the rest is at most one failure. Then that tenant has one of the first two.
         let is_rest = |one: &&Failure, tenant| one.tenant != tenant || one.kind == FailureKind::Connect;
-        let rest = |tenant| failures().filter(|one| is_rest(one, tenant)).map(Failure::weight).sum::<usize>();
-        let tenant = failures().take(WEIGHT + 1).map(|one| one.tenant).find(|tenant| rest(*tenant) <= WEIGHT);
+        let rest = |tenant| failures().filter(|one| is_rest(one, tenant)).count();
+        let tenant = failures().take(2).map(|one| one.tenant).find(|tenant| rest(*tenant) <= 1);
         Some(Opening {
             since: failures().map(|one| one.started).min()?,
             phase,
@@ -151,8 +149,8 @@ impl Breaker {
         })
     }
 
-    fn weight(&self, phase: Phase) -> usize {
-        self.entries.iter().filter(|entry| entry.failure.phase == phase).map(|entry| entry.failure.weight()).sum()
+    fn count(&self, phase: Phase) -> usize {
+        self.entries.iter().filter(|entry| entry.failure.phase == phase).count()
     }
 
     /// A response contradicts the attempts that began before its own: older requests may finish while all new ones hang. Until the breaker
@@ -181,7 +179,7 @@ impl Breaker {
     }
 
     fn close_if_contradicted(&mut self) {
-        self.opening = self.opening.filter(|opening| self.weight(opening.phase) * 2 >= self.needed);
+        self.opening = self.opening.filter(|opening| self.count(opening.phase) * 2 >= self.needed);
     }
 
     /// An open breaker is kept for as long as its trials fail.
@@ -196,12 +194,8 @@ impl Breaker {
 }
 
 impl Failure {
-    fn weight(&self) -> usize {
-        if self.kind == FailureKind::PastMedian { 1 } else { WEIGHT }
-    }
-
     fn is_silence(&self) -> bool {
-        matches!(self.kind, FailureKind::Overdue | FailureKind::PastMedian)
+        self.kind == FailureKind::Overdue
     }
 }
 
@@ -222,8 +216,6 @@ fn has_distinct(values: impl Iterator<Item = u64>, wanted: usize) -> bool {
 
 /// In a row, at other edges than the one that reports the most.
 pub const CONFIRMING_ERRORS: u32 = 3;
-/// Of a failure or an overdue attempt.
-const WEIGHT: usize = 4;
 /// Older failures say nothing about the present. Long enough for a region with one request a minute.
 const MEMORY: Duration = Duration::from_secs(360);
 /// Bounds the work per failure. It also bounds a region's quorum.

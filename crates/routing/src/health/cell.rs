@@ -70,6 +70,8 @@ pub(crate) struct State {
     pub(crate) heads: Heads,
     /// Milliseconds, as this edge has measured it; 0 if it has not.
     pub(super) own_round_trip: u16,
+    /// A hang has ended since the failure rates were last judged.
+    pub(super) has_recovered: bool,
 }
 
 /// The large part of what is measured.
@@ -87,6 +89,8 @@ pub(crate) struct Measured {
     timings: Vec<Timing>,
     /// When the provider last responded with a 429.
     throttled: Option<Timestamp>,
+    /// See [`Health::take_spend`](super::Health::take_spend).
+    pub(super) spend: f64,
 }
 
 impl EndpointCell {

@@ -80,6 +80,11 @@ impl FailureRates {
         of_edge.failures = (of_edge.failures + failures).max(0.0);
     }
 
+    /// A hang in a failure domain is over.
+    pub fn forget(&mut self, domain: u64) {
+        self.domains.remove(&domain);
+    }
+
     /// The rates of the failure domains in which any is notable. `edges` is how many edges report.
     pub fn notable(&mut self, edges: u32, now: Timestamp) -> Vec<FailureRate> {
         let elapsed = self.aged.replace(now).map_or(0.0, |before| now.seconds_since(before));
@@ -110,8 +115,14 @@ impl FailureRates {
             indexed.filter_map(|(index, endpoint)| Some((health.domain_of(index)?, endpoint.hash, health.cell(index)?)))
         };
         for (domain, endpoint, cell) in endpoints() {
-            let tally = cell.with(|state| state.measured.as_mut().map(|all| all.unjudged.take(all.history.total())));
+            let (tally, has_recovered) = cell.with(|state| {
+                let tally = state.measured.as_mut().map(|all| all.unjudged.take(all.history.total()));
+                (tally, std::mem::take(&mut state.has_recovered))
+            });
             tally.into_iter().filter(|tally| *tally != Tally::default()).for_each(|tally| self.add(domain, endpoint, "", tally));
+            if has_recovered {
+                self.forget(domain);
+            }
         }
         let by_scope = |rates: &[FailureRate]| rates.iter().map(|rate| (rate.scope, rate.percent)).collect::<HashMap<u64, u8>>();
         let sources = [by_scope(&self.notable(1, now)), by_scope(region)];

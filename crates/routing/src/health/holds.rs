@@ -32,7 +32,11 @@ impl<'a> Breakers<'a> {
     pub(crate) fn hold(&self, tenant: u64, now: Timestamp) -> Option<Hold> {
         let (worked_at, edges) = (self.endpoint.worked_at(), self.health.edges.load(Relaxed));
         let holds = self.both().into_iter().filter_map(|one| one.hold(tenant, worked_at, edges, &self.health.settings, now));
-        holds.reduce(|a, b| Hold { next_trial: a.next_trial.max(b.next_trial), ..std::cmp::max_by_key(a, b, |hold| hold.cause) })
+        holds.reduce(|a, b| Hold {
+            next_trial: a.next_trial.max(b.next_trial),
+            is_silent: a.is_silent || b.is_silent,
+            ..std::cmp::max_by_key(a, b, |hold| hold.cause)
+        })
     }
 
     pub(crate) fn is_down(&self, now: Timestamp) -> bool {
@@ -88,7 +92,7 @@ impl Health {
     /// Whether its failure score shows an endpoint as degraded: attempts of all tenants fail there in a row, or at a rate that moves traffic.
     pub fn is_failing(&self, endpoint: EndpointIndex, now: Timestamp) -> bool {
         let breakers = self.breakers(endpoint).filter(|breakers| breakers.both().iter().any(|one| one.has_uncontradicted_hold(now)));
-        breakers.and_then(|breakers| breakers.hold(0, now)).is_some_and(|hold| hold.cause <= Cause::Errors)
+        breakers.and_then(|breakers| breakers.hold(0, now)).is_some_and(|hold| hold.cause <= Cause::SilentCanary)
             || self.cell(endpoint).is_some_and(|cell| cell.with(|state| state.is_degraded))
     }
 

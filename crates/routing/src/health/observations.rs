@@ -39,7 +39,7 @@ pub enum Sign {
     Saved = 14,
     /// Such a request has failed.
     Lost = 15,
-    /// Noted beside `Failed` or `Broken`: the same request has failed there before, or only its tenant among several fails there.
+    /// Noted beside `Failed` or `Broken`: the same request has failed there before or at another provider, or only its tenant among several fails there.
     Isolated = 16,
     /// A silent attempt has ended without a response.
     GivenUp = 17,

@@ -233,13 +233,13 @@ impl Plan {
             state.ramp_from = state.ramp_from.max(Some(breakers.endpoint.recovered(now)));
         }
         let Some(hold) = breakers.hold(self.intent.tenant, now).filter(|_| entry.gate == Gate::Open) else { return };
-        (entry.failing, entry.degraded, entry.silent) = (100, true, matches!(hold.cause, Cause::Silence | Cause::Hanging));
+        (entry.failing, entry.degraded, entry.silent) = (100, true, hold.is_silent);
         // Mere slowness never overrides a fixed order.
         let may_be_slow = || now.since(hold.since) < ORDER_GRACE || breakers.domain.responds_late(ORDER_GRACE, now);
         entry.gate = match hold.cause {
             Cause::Silence if self.has_fixed_order() && may_be_slow() => Gate::Open,
             _ if now >= hold.next_trial => Gate::HalfOpen,
-            Cause::Silence | Cause::Errors => Gate::BreakerOpen { until: hold.next_trial },
+            Cause::Silence | Cause::Errors | Cause::SilentCanary => Gate::BreakerOpen { until: hold.next_trial },
             Cause::DownElsewhere => Gate::RemoteEjected,
             Cause::Down | Cause::Hanging => Gate::Outage,
         };

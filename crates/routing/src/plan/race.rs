@@ -17,8 +17,6 @@ pub(super) struct Races {
     /// Those that an error has ended. They do not count.
     turned_away: u8,
     not_before: Timestamp,
-    /// Other attempts have failed while this request was overdue. The fault may be over long before its attempt has waited enough.
-    has_met_fault: bool,
     /// Since when it has seen its endpoint down.
     down_at: Option<Timestamp>,
 }
@@ -35,6 +33,11 @@ impl Races {
             self.not_before = now + RECONSIDER * (1 << self.turned_away);
             self.turned_away += 1;
         }
+    }
+
+    /// The second attempt has made room for a third.
+    pub(super) fn allow_at_once(&mut self) {
+        self.not_before = Timestamp::default();
     }
 
     /// Whether its endpoint has been down for long enough for a race. Errors come at once and successes take long, so errors may show an endpoint
@@ -84,14 +87,13 @@ impl Plan {
         let settings = snapshot.settings();
         let watch = self.running_mut(attempt)?.watch;
         let breakers = health.breakers(attempt.endpoint)?;
-        let is_down = watch.has_met_hang || breakers.is_hanging(now) || self.races.has_been_down(now);
+        let is_down = watch.has_met_hang || breakers.endpoint.is_suspect(watch.since) || self.races.has_been_down(now);
         let cheap_after = self.cheap_race_after(&watch, snapshot, attempt);
         if !self.may_race(settings) || now < self.races.not_before || !(watch.is_overdue || is_down || cheap_after.is_some()) {
             return None;
         }
         let is_held = breakers.hold(self.intent.tenant, now).is_some();
         let is_failing = is_held || self.fails_more_than_others(health, attempt);
-        self.races.has_met_fault |= is_failing && self.has_seen_failures(health, attempt, now);
         let after = match cheap_after {
             _ if is_down => settings.first_token_timeout_least,
             Some(after) => after,
@@ -151,7 +153,7 @@ impl Plan {
         None
     }
 
-    /// Whether this second attempt has no head either, and is to make room for a third. The first one stays, because it may only be slow.
+    /// Whether this second attempt may be lost too, and is to make room for a third. The first one stays, because it may only be slow.
     pub(super) fn is_replaceable(
         &self,
         watch: &Watch,
@@ -160,11 +162,15 @@ impl Plan {
         attempt: &AttemptPlan,
         now: Timestamp,
     ) -> bool {
-        self.waiting.as_ref().is_some_and(|first| first.number != attempt.number)
-            && self.may_race(settings)
-            && self
-                .head_overdue_after(watch, settings, health, attempt)
-                .is_some_and(|after| now.since(watch.since) >= after.max(AGAIN_AFTER))
+        if self.waiting.as_ref().is_none_or(|first| first.number == attempt.number) || !self.may_race(settings) {
+            return false;
+        }
+        let waited = now.since(watch.since);
+        let is_suspect = health.breakers(attempt.endpoint).is_some_and(|breakers| breakers.endpoint.is_suspect(watch.since));
+        if is_suspect && waited >= settings.first_token_timeout_least && self.has_healthy_alternative(health, attempt, now) {
+            return true;
+        }
+        self.head_overdue_after(watch, settings, health, attempt).is_some_and(|after| waited >= after.max(AGAIN_AFTER))
     }
 
     /// When a stream should have had its response head, if it has none and that can be known.
@@ -186,9 +192,7 @@ impl Plan {
     /// Half the wait of an impatient client, if its stream has a head and another endpoint could serve it. No SDK retries such a stream.
     pub(super) fn last_chance(&self, watch: &Watch, settings: &Settings) -> Option<Duration> {
         let is_silent = watch.heard.is_some() && !watch.is_kept_alive && !self.intent.needs.buffered;
-        let assumed = (watch.baseline.is_none() && !self.thinks()).then_some(ASSUMED_TIMEOUT);
-        let timeout =
-            self.intent.max_silence.or(assumed).filter(|most| is_silent && watch.has_alternative && *most < without_baseline(settings))?;
+        let timeout = self.intent.max_silence.filter(|most| is_silent && watch.has_alternative && *most < without_baseline(settings))?;
         Some((timeout / 2).max(settings.first_token_timeout_least))
     }
 
@@ -212,10 +216,15 @@ impl Plan {
             && !self.intent.is_unobserved
     }
 
-    /// How long a [cheap](crate::Needs::is_cheap) request runs alone, without any evidence. Own servers and the flex tier queue.
+    /// How long a request runs alone, without any evidence, that is [cheap](crate::Needs::is_cheap) or costs less than a few canaries.
+    /// Own servers and the flex tier queue.
     fn cheap_race_after(&self, watch: &Watch, snapshot: &Snapshot, attempt: &AttemptPlan) -> Option<Duration> {
         let needs = &self.intent.needs;
-        if !needs.is_cheap || needs.scope.tier == LimitScope::FLEX || snapshot.endpoint(attempt.endpoint).has_queue {
+        let endpoint = snapshot.endpoint(attempt.endpoint);
+        let of_canary = endpoint.price.expected(Health::CANARY_PROMPT_TOKENS, Health::CANARY_OUTPUT_TOKENS);
+        let costs_little =
+            needs.max_output.is_some_and(|output| endpoint.price.expected(needs.prompt_tokens, output) < FEW_CANARIES * of_canary);
+        if !(needs.is_cheap || costs_little) || needs.scope.tier == LimitScope::FLEX || endpoint.has_queue {
             return None;
         }
         let usual = watch.baseline.map_or(Duration::ZERO, |usual| seconds(usual.p95 * OVERDUE_FACTOR));
@@ -232,28 +241,21 @@ impl Plan {
         attempt: &AttemptPlan,
         now: Timestamp,
     ) -> Option<Duration> {
-        // A trial shows whether its endpoint is only slow.
-        let least = if attempt.probe { TRIAL_ALONE } else { settings.first_token_timeout_least };
-        let after_fault = self.races.has_met_fault.then_some(LONG_THOUGHT);
         if watch.is_kept_alive {
-            return after_fault;
+            return None;
         }
+        let least = settings.first_token_timeout_least;
         let is_slow = health.breakers(attempt.endpoint).is_some_and(|breakers| breakers.domain.responds_late(STILL_SLOW, now));
         let is_flex = self.intent.needs.scope.tier == LimitScope::FLEX;
         // The failure rate counts attempts that still wait, and long requests are no evidence against each other.
-        let may_be_work = is_flex || ((self.thinks() || self.intent.needs.buffered) && !self.has_seen_failures(health, attempt, now));
+        let may_be_work =
+            is_flex || ((self.thinks() || self.intent.needs.buffered) && health.window(attempt.endpoint, now).1 < LEAST_FAILURES);
         let with_evidence = (is_failing && !may_be_work && !is_slow).then_some(least);
         let without_head = self.head_overdue_after(watch, settings, health, attempt).map(|after| after.max(least));
         let is_patient = is_flex || (self.thinks() && self.intent.max_silence.is_some_and(|most| most >= 2 * LONG_THOUGHT));
         let long = if self.thinks() { LONG_THOUGHT } else { LONG_RESPONSE };
         let without_reason = (!is_patient).then(|| long.max(self.overdue_after(watch.baseline, settings)));
-        [with_evidence, after_fault, without_head, without_reason, self.last_chance(watch, settings)].into_iter().flatten().min()
-    }
-
-    /// Whether other attempts have done more than wait or pause.
-    fn has_seen_failures(&self, health: &Health, attempt: &AttemptPlan, now: Timestamp) -> bool {
-        health.window(attempt.endpoint, now).1 >= LEAST_FAILURES
-            || health.breakers(attempt.endpoint).is_some_and(|breakers| breakers.domain.lacks_heads(STILL_SLOW, now))
+        [with_evidence, without_head, without_reason, self.last_chance(watch, settings)].into_iter().flatten().min()
     }
 
     /// Whether other attempts show a fault at the endpoint that the other candidates do not share.
@@ -272,14 +274,12 @@ const MOST_TURNED_AWAY: u8 = 5;
 const AGAIN_AFTER: Duration = Duration::from_secs(45);
 /// After a race has found no endpoint or no budget.
 const RECONSIDER: Duration = Duration::from_secs(2);
-/// Of a client that does not state its timeout, while nothing is known of the endpoint.
-const ASSUMED_TIMEOUT: Duration = Duration::from_secs(30);
-const TRIAL_ALONE: Duration = Duration::from_secs(15);
 /// Nearly every response of a model that is not asked to think is complete by then.
 const LONG_RESPONSE: Duration = Duration::from_secs(360);
 const LONG_THOUGHT: Duration = Duration::from_secs(420);
 /// A provider whose overdue attempt has succeeded this recently may only be slow.
 const STILL_SLOW: Duration = Duration::from_secs(30);
+const FEW_CANARIES: f64 = 5.0;
 const LEAST_FAILURES: f64 = 2.0;
 
 #[cfg(test)]

@@ -123,7 +123,7 @@ impl Plan {
         self.running.is_some() || self.waiting.is_some()
     }
 
-    fn is_running_at(&self, endpoint: EndpointIndex) -> bool {
+    pub(super) fn is_running_at(&self, endpoint: EndpointIndex) -> bool {
         let mut running = self.decision.attempts.iter().filter(|choice| choice.end.is_none());
         running.any(|choice| choice.chosen.is_some_and(|chosen| chosen.endpoint == endpoint))
     }

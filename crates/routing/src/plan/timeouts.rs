@@ -37,12 +37,6 @@ impl Plan {
         seconds(baseline.p95 * OVERDUE_FACTOR + self.prefill()).max(MIN_OVERDUE.min(settings.first_token_timeout_least))
     }
 
-    /// After this long, the wait is weak evidence.
-    pub(super) fn first_check(&self, baseline: Option<Baseline>, settings: &Settings) -> Duration {
-        let Some(baseline) = baseline else { return without_baseline(settings) };
-        seconds(baseline.p50 + self.prefill()).max(MIN_OVERDUE.min(settings.first_token_timeout_least))
-    }
-
     /// After this long, an attempt that cannot be raced is abandoned at an endpoint that is down.
     pub(super) fn usual_timeout(&self, baseline: Option<Baseline>, settings: &Settings) -> Duration {
         let Some(baseline) = baseline else { return without_baseline(settings) };

@@ -7,6 +7,7 @@
 
 use std::time::Duration;
 
+use super::canary::Quiet;
 use super::classify::DOUBT_AFTER;
 use super::timeouts::{FailoverTimeout, MIN_OVERDUE, OVERDUE_FACTOR, seconds, without_baseline};
 use super::{AttemptPlan, CandidateState, Plan, Running};
@@ -50,6 +51,8 @@ pub enum Abandoned {
     Outage,
     /// Its stream has stalled.
     Stalled,
+    /// The region has lost its way to the providers.
+    Unreachable,
 }
 
 impl Abandoned {
@@ -59,6 +62,7 @@ impl Abandoned {
             Abandoned::Timeout => "timeout",
             Abandoned::Outage => "outage",
             Abandoned::Stalled => "stalled",
+            Abandoned::Unreachable => "unreachable",
         }
     }
 }
@@ -66,6 +70,8 @@ impl Abandoned {
 /// What an overdue wait means.
 #[derive(Clone, Copy, Debug)]
 enum Silence {
+    /// The model may be thinking, and the endpoint has served a later attempt or a canary. That is no evidence at all.
+    Explained,
     /// Other overdue attempts have lately succeeded there.
     MayBeWork,
     Overdue,
@@ -85,15 +91,15 @@ pub(super) struct Watch {
     /// The first of them.
     head: Option<Timestamp>,
     pub(super) has_alternative: bool,
-    /// It counts as evidence now.
+    /// It has waited far longer than usual.
     pub(super) is_overdue: bool,
+    /// The breakers were told of that.
+    is_counted: bool,
     /// What its silence has added to the failure rate, and when.
     loss: i32,
     lost_at: Timestamp,
     /// Its present silence was noted for uptime.
     pub(super) is_in_doubt: bool,
-    /// It has outlasted the median, and counts as weak evidence.
-    is_past_median: bool,
     /// Seconds.
     longest_pause: f32,
     /// The provider has lately sent an event without content, which shows that it works on the request.
@@ -112,10 +118,10 @@ impl Watch {
             head: None,
             has_alternative,
             is_overdue: false,
+            is_counted: false,
             loss: 0,
             lost_at: now,
             is_in_doubt: false,
-            is_past_median: false,
             longest_pause: 0.0,
             is_kept_alive: false,
             has_met_hang: false,
@@ -202,12 +208,26 @@ impl Plan {
         }
     }
 
+    /// Since when an attempt's client has got nothing, if an operator should see that. Call it after [`Plan::check`].
+    pub fn long_wait(&mut self, health: &Health, attempt: &AttemptPlan, progress: Progress, now: Timestamp) -> Option<Timestamp> {
+        let watch = self.running_mut(attempt)?.watch;
+        let since = match progress {
+            Progress::Streaming { last_chunk, .. } => last_chunk,
+            Progress::Queued | Progress::Waiting => watch.since,
+        };
+        let waited = now.since(since);
+        let is_suspect = || watch.has_met_hang || health.breakers(attempt.endpoint).is_some_and(|all| all.endpoint.is_suspect(since));
+        let is_long = (waited >= LOST_AFTER && watch.is_overdue && !watch.is_kept_alive) || (waited >= DOUBT_AFTER && is_suspect());
+        is_long.then_some(since)
+    }
+
     /// A stream has continued after a pause of at least [`Plan::NOTABLE_PAUSE`]. If it was overdue, that is taken back.
     #[cold]
     pub fn resumed(&mut self, health: &Health, attempt: &AttemptPlan, pause: Duration, now: Timestamp) {
         let Some(mut watch) = self.running_mut(attempt).map(|running| running.watch) else { return };
         watch.is_in_doubt = false;
         watch.has_met_hang = false;
+        watch.is_counted = false;
         watch.longest_pause = watch.longest_pause.max(pause.as_secs_f32());
         watch.set_loss(0, health, attempt, now);
         if std::mem::take(&mut watch.is_overdue) {
@@ -220,7 +240,16 @@ impl Plan {
         let settings = snapshot.settings();
         let waited = now.since(watch.since);
         let Some(breakers) = health.breakers(attempt.endpoint) else { return Check::Abandon(Abandoned::Timeout) };
+        // Failed checks alone say nothing about connections that are open already.
+        let silent = now.since(watch.heard.unwrap_or(watch.since));
+        if health.is_unreachable(attempt.endpoint)
+            && breakers.endpoint.is_suspect(watch.since)
+            && silent >= settings.first_token_timeout_least
+        {
+            return Check::Abandon(Abandoned::Unreachable);
+        }
         if self.is_replaceable(watch, settings, health, attempt, now) {
+            self.races.allow_at_once();
             return Check::Abandon(Abandoned::Timeout);
         }
         let head_overdue_after = self.head_overdue_after(watch, settings, health, attempt).unwrap_or(Duration::MAX);
@@ -231,14 +260,12 @@ impl Plan {
 
         let without_history = self.last_chance(watch, settings).filter(|_| watch.baseline.is_none()).unwrap_or(Duration::MAX);
         let overdue_after = self.overdue_after(watch.baseline, settings).min(head_overdue_after).min(without_history);
-        let first_check = self.first_check(watch.baseline, settings).min(overdue_after);
-        if waited >= head_overdue_after {
-            breakers.domain.note_overdue_head(now);
-        }
         if waited >= overdue_after {
             let lost_after = if self.intent.needs.buffered || watch.is_kept_alive { LOST_AFTER } else { FIRST_TOKEN_LOST_AFTER };
+            let may_think = watch.is_kept_alive || watch.baseline.is_none() || (self.thinks() && watch.heard.is_none());
             let silence = match waited {
                 _ if waited >= head_overdue_after => Silence::Lost,
+                _ if may_think && breakers.endpoint.content_at() > watch.since => Silence::Explained,
                 _ if breakers.domain.responds_late(if self.intent.needs.buffered { LOST_AFTER } else { THINKS_LONG }, now) => {
                     Silence::MayBeWork
                 }
@@ -246,19 +273,18 @@ impl Plan {
                 _ => Silence::Overdue,
             };
             self.count_overdue(watch, health, attempt, Phase::Start, silence, now);
-        } else if waited >= first_check && !std::mem::replace(&mut watch.is_past_median, true) {
-            breakers.failed(self.failure(&breakers, attempt, FailureKind::PastMedian, Phase::Start, now));
         }
 
+        let quiet = Quiet { since: watch.since, overtaken_by: breakers.endpoint.content_at(), is_unusual };
+        let until_canary = self.ask_for_canary(quiet, snapshot, health, attempt, now);
         let is_down = breakers.is_down(now);
         self.races.note(is_down, now);
         watch.has_met_hang |= breakers.is_hanging(now);
         if breakers.is_hanging(now) && self.is_hopeless(watch, snapshot, health, attempt, now) {
             return Check::Abandon(Abandoned::Outage);
         }
-        let next = if waited < first_check { first_check } else { overdue_after };
         let wait = if is_down { RECHECK } else { MIN_OVERDUE };
-        if waited < next { Check::Wait((next - waited).min(wait)) } else { Check::Overdue(RECHECK) }
+        if waited < overdue_after { Check::Wait((overdue_after - waited).min(wait).min(until_canary)) } else { Check::Overdue(RECHECK) }
     }
 
     /// Whether an attempt at an endpoint that is down fails over, because it shows no sign of life and no race has begun.
@@ -297,11 +323,14 @@ impl Plan {
         if silent >= overdue_after.max(DOUBT_AFTER) && !std::mem::replace(&mut watch.is_in_doubt, true) {
             self.note(Sign::Stalled, last_chunk, snapshot, health, attempt);
         }
+        // A provider that stalls every stream still sends first tokens.
+        let quiet = Quiet { since: last_chunk, overtaken_by: breakers.endpoint.completed_at(), is_unusual: watch.is_in_doubt };
+        let until_check = self.ask_for_canary(quiet, snapshot, health, attempt, now).min(Self::MIN_OVERDUE_PAUSE);
         if silent < overdue_after {
             if silent < Self::NOTABLE_PAUSE && last_chunk.since(watch.since) >= Self::NOTABLE_PAUSE {
                 breakers.both().iter().for_each(|one| one.flowing(attempt.started, now));
             }
-            return Check::Wait((overdue_after - silent).min(Self::MIN_OVERDUE_PAUSE));
+            return Check::Wait((overdue_after - silent).min(until_check));
         }
 
         self.count_overdue(watch, health, attempt, Phase::Stream, if silent >= LOST_AFTER { Silence::Lost } else { Silence::Overdue }, now);
@@ -309,19 +338,23 @@ impl Plan {
         watch.has_met_hang |= breakers.is_hanging(now);
         let is_hopeless = watch.has_met_hang && self.has_healthy_alternative(health, attempt, now);
         let limit = if is_hopeless { idle_timeout } else { idle_timeout.saturating_mul(LONE_STALL) };
-        if silent >= limit { Check::Abandon(Abandoned::Stalled) } else { Check::Overdue((limit - silent).min(Self::MIN_OVERDUE_PAUSE)) }
+        if silent >= limit { Check::Abandon(Abandoned::Stalled) } else { Check::Overdue((limit - silent).min(until_check)) }
     }
 
     /// Tells the breakers once. In the failure rate, the silence of a stream counts for more, because it says more and costs its client more.
     fn count_overdue(&self, watch: &mut Watch, health: &Health, attempt: &AttemptPlan, phase: Phase, silence: Silence, now: Timestamp) {
         let Some(breakers) = health.breakers(attempt.endpoint) else { return };
-        let is_new = !std::mem::replace(&mut watch.is_overdue, true);
+        watch.is_overdue = true;
+        if matches!(silence, Silence::Explained) {
+            return;
+        }
+        let is_new = !std::mem::replace(&mut watch.is_counted, true);
         if is_new {
             breakers.failed(self.failure(&breakers, attempt, FailureKind::Overdue, phase, now));
         }
         if watch.loss > 0 || (is_new && breakers.counts_for_all(self.intent.tenant, now)) {
             let loss = match (silence, self.intent.needs.buffered) {
-                (Silence::MayBeWork, _) | (Silence::Overdue, true) => 1,
+                (Silence::Explained | Silence::MayBeWork, _) | (Silence::Overdue, true) => 1,
                 (Silence::Overdue, false) => NOTICED * 3 / 4,
                 (Silence::Lost, true) => NOTICED,
                 (Silence::Lost, false) => NOTICED * 3 / 2,
@@ -346,8 +379,16 @@ impl Plan {
             breakers.domain.note_late_response(now);
         }
         watch.set_loss(0, health, attempt, now);
-        *watch =
-            Watch { since: now, heard: None, is_overdue: false, is_in_doubt: false, is_kept_alive: false, has_met_hang: false, ..*watch };
+        *watch = Watch {
+            since: now,
+            heard: None,
+            is_overdue: false,
+            is_counted: false,
+            is_in_doubt: false,
+            is_kept_alive: false,
+            has_met_hang: false,
+            ..*watch
+        };
         wait
     }
 
@@ -444,8 +485,9 @@ impl Plan {
         if is_timeout { AttemptEnd::FirstTokenTimeout } else { AttemptEnd::Cancelled }
     }
 
-    fn has_healthy_alternative(&self, health: &Health, attempt: &AttemptPlan, now: Timestamp) -> bool {
-        let others = self.candidates.iter().filter(|one| one.endpoint != attempt.endpoint && one.state == CandidateState::Untried);
+    pub(super) fn has_healthy_alternative(&self, health: &Health, attempt: &AttemptPlan, now: Timestamp) -> bool {
+        let is_idle = |endpoint| endpoint != attempt.endpoint && !self.is_running_at(endpoint);
+        let others = self.candidates.iter().filter(|one| one.state == CandidateState::Untried && is_idle(one.endpoint));
         others.filter_map(|one| health.breakers(one.endpoint)).any(|breakers| breakers.hold(self.intent.tenant, now).is_none())
     }
 

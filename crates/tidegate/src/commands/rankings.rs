@@ -10,7 +10,7 @@ use tidegate_admin::read::{ModelList, UsageReport};
 use tidegate_config::visible;
 use tidegate_console::format;
 use tidegate_console::market::{self, Market, MarketTotals, Measure, Ranked, UNKNOWN, WINDOWS, Window, author_of};
-use tidegate_ledger::{Facet, Money, PROBES_KEY, Period};
+use tidegate_ledger::{CANARIES_KEY, Facet, Money, PROBES_KEY, Period};
 use tidegate_runtime::Clock;
 
 use crate::admin_client::{AdminClient, ControlPlane, encode};
@@ -87,7 +87,9 @@ pub(super) fn run(args: &RankingsArgs, output: &mut Output) -> anyhow::Result<Ex
         if windows.is_empty() {
             super::usage::behind(&report).for_each(|warning| output.note(warning));
         }
-        let probes = client.get::<UsageReport>(&format!("{}&key={}", path(args, end - days..end), encode(PROBES_KEY)))?;
+        let of_key = |key| client.get::<UsageReport>(&format!("{}&key={}", path(args, end - days..end), encode(key)));
+        let mut probes = UsageReport::clone(&*of_key(PROBES_KEY)?);
+        probes.rows.extend_from_slice(&of_key(CANARIES_KEY)?.rows);
         windows.push(window(args, &markets, &report, &probes).context("read the usage report")?);
     }
     let measure = match args.measure {

@@ -8,7 +8,7 @@ use foldhash::HashMap;
 use maud::{Markup, html};
 use serde::Serialize;
 use tidegate_admin::Result;
-use tidegate_ledger::{Facet, Money, PROBES_KEY, Row, UsageTotals};
+use tidegate_ledger::{Facet, Money, Row, UsageTotals, is_probe_key};
 use tidegate_routing::{ObservedState, Preferences, RegionVerdict};
 
 use crate::catalog::Catalog;
@@ -77,7 +77,7 @@ pub(super) async fn load(cx: &Context<'_>, catalog: &Catalog, window: &Range<u32
     let slice = Slice::days(&[Facet::Endpoint, Facet::Region, Facet::Key]);
     let mut tally = Tally::<3, Traffic>::default();
     let mut add = |Row { facets, totals, .. }: &Row| {
-        if *facets.key != *PROBES_KEY {
+        if !is_probe_key(&facets.key) {
             tally.entry([&facets.endpoint, &facets.region, &facets.key]).add(totals);
         }
     };

@@ -27,7 +27,7 @@ impl ActiveExperiment {
     /// Who pays for shadow traffic, up to `limit` micro-dollars.
     pub(crate) fn payer(&self, limit: u64) -> Arc<Principal> {
         let limit = Limit::new(Scope::Key, Dimension::Spend(Window::Total), limit);
-        Arc::new(Principal::of_gateway(&tidegate_ledger::shadow_key(&self.config.name), limit))
+        Arc::new(Principal::of_gateway(&tidegate_ledger::shadow_key(&self.config.name), Some(limit)))
     }
 
     /// The endpoints of `model` that the experiment tries, if it names a provider.

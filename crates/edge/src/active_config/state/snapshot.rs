@@ -5,10 +5,11 @@ use std::sync::Arc;
 
 use tidegate_ledger::PriceTable;
 use tidegate_routing::{CredentialSpec, EndpointSpec, ModelSpec, ParameterSet, Price, ProviderSpec, Snapshot, SnapshotSpec, residency};
-use tidegate_wire::{ModelName, ProviderInfo, Quirks};
+use tidegate_wire::{ModelName, ProviderInfo, Quirks, Task};
 
 use super::texts::Texts;
-use crate::config::{EndpointConfig, MeshConfig};
+use crate::config::{EndpointConfig, MeshConfig, ModelConfig};
+use crate::mesh::probing::can_probe;
 
 /// What routing knows of a configuration, without connections and credentials. `None` if the configuration fails [`check`](crate::check).
 #[must_use]
@@ -57,6 +58,8 @@ pub(super) fn spec_of(config: &MeshConfig, quirks: &[Arc<Quirks>]) -> SnapshotSp
     let preferred: HashSet<&str> = config.providers.iter().filter(|one| one.is_preferred).map(|one| one.info.slug.as_str()).collect();
     let owners: HashMap<&str, &str> =
         config.providers.iter().filter_map(|one| Some((one.info.slug.as_str(), one.organisation.as_deref()?))).collect();
+    let is_probed = |model: &&ModelConfig| can_probe(Task::of_outputs(model.output_modalities.iter().map(String::as_str)));
+    let probed: HashSet<&str> = config.models.iter().filter(is_probed).map(|model| model.slug.as_str()).collect();
     let mut texts = Texts::default();
     let endpoints = config.endpoints.iter().zip(quirks).map(|(endpoint, quirks)| EndpointSpec {
         tag: texts.share(&endpoint.tag),
@@ -76,6 +79,7 @@ pub(super) fn spec_of(config: &MeshConfig, quirks: &[Arc<Quirks>]) -> SnapshotSp
         is_of_author: infos.get(endpoint.provider.as_str()).is_some_and(|info| info.is_author_of(&endpoint.model)),
         is_preferred: preferred.contains(endpoint.provider.as_str()),
         organisation: owners.get(endpoint.provider.as_str()).map(|owner| texts.share(owner)),
+        can_be_probed: probed.contains(endpoint.model.as_str()),
         has_queue: servers.contains(endpoint.provider.as_str()),
         jurisdictions: jurisdictions_of(config, endpoint).map(|name| texts.share(name)).collect(),
         max_concurrency: endpoint.max_concurrency,

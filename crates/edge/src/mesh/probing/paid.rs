@@ -1,16 +1,18 @@
 //! The paid probe: a small inference request that is charged like a client's, but to no API key.
 //!
 //! What the owner of the mesh allows for a day (`routing.probe_spend_per_day`) is a limit like any other, reserved before a request is sent.
-//! Edges that share a Redis count it together. Where each edge counts by itself, each has its part.
+//! Edges that share a Redis count it together. Where each edge counts by itself, each has its part. Canaries are the same requests, with a key and a
+//! budget of their own.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use serde_json::{Value, json};
+use tidegate_health::edge::Canary;
 use tidegate_health::record::{PROBE_TIMEOUT, ProbeSchedule};
 use tidegate_http::Fields;
 use tidegate_quota::{Dimension, Limit, Scope, Window};
-use tidegate_routing::{CredentialIndex, EndpointIndex, Intent, Plan, Probe, ProbeRoute, Settings, Timestamp};
+use tidegate_routing::{CredentialIndex, EndpointIndex, Health, Intent, Plan, Probe, ProbeRoute, Settings, Timestamp};
 use tidegate_wire::{Api, ClientApi, Media, ReadLimits, Task};
 use tokio::task::JoinSet;
 
@@ -37,6 +39,7 @@ use crate::worker::{Worker, Workers};
 #[derive(Default)]
 pub(super) struct Paid {
     running: JoinSet<()>,
+    canaries: JoinSet<()>,
     schedule: ProbeSchedule,
 }
 
@@ -46,32 +49,70 @@ impl Paid {
         while self.running.try_join_next().is_some() {}
         let mut doubts = shared.uptime().doubts();
         self.schedule.keep_due(&mut doubts, ProbeSchedule::MOST_AT_ONCE.saturating_sub(self.running.len()), shared.clock.unix_seconds());
-        let due = doubts.iter().filter_map(|doubt| Some((state.endpoint_in_mesh(doubt.endpoint)?, doubt.route)));
-        due.inspect(|(endpoint, route)| self.send(workers, state, *endpoint, *route)).map(|(endpoint, _)| endpoint).collect()
+        let mut due = Vec::new();
+        for doubt in doubts {
+            let Some(endpoint) = state.endpoint_in_mesh(doubt.endpoint) else { continue };
+            due.push(endpoint);
+            if let Some(payer) = payer(state.snapshot.settings(), &QuotaConfig { edges: edges(shared), ..shared.config.quota.clone() }) {
+                spawn(&mut self.running, workers, state, Order { endpoint, route: doubt.route, canary: None, payer });
+            }
+        }
+        due
     }
 
-    /// It is sent whatever routing thinks of the endpoint.
-    fn send(&mut self, workers: &Workers, state: &Arc<RoutingState>, endpoint: EndpointIndex, route: ProbeRoute) {
-        let (Some((worker, runtime)), Some(credential)) = (workers.any(), credential_of(route, endpoint, state)) else { return };
-        let model = state.model(state.endpoint(endpoint).model());
-        let question = question(model.task, &model.slug, route.api);
-        let quota = QuotaConfig {
-            edges: worker.shared.config.quota.edges.max(worker.shared.spend.quotas.gate().live_edges()),
-            ..worker.shared.config.quota.clone()
-        };
-        let Some((question, payer)) = question.zip(payer(state.snapshot.settings(), &quota)) else { return };
-        let worker = Arc::clone(worker);
-        let state = Arc::clone(state);
-        let asking = async move {
-            let target = Arc::clone(state.target(endpoint));
-            if let Err(error) = request(&worker, state, Probe { endpoint, credential }, question, Arc::new(payer)).await {
-                // The day's money is spent, or the edge has no room for more than its clients.
-                tracing::debug!(error = error.plain_fault(false).label(), endpoint = %target.name, "a probe was not sent");
-                worker.shared.metrics.paid_probe(&target.provider.info.slug, HELD_BACK);
+    /// Also gives routing the verdicts of the earlier ones.
+    pub(super) fn send_canaries(&mut self, shared: &Shared, workers: &Workers, state: &Arc<RoutingState>) {
+        while self.canaries.try_join_next().is_some() {}
+        let now = Timestamp(shared.clock.micros());
+        let edges = edges(shared).max(*shared.spend.region_edges.borrow());
+        for Canary { endpoint, route, id } in shared.health.canaries.look(state.routing(), edges, now) {
+            let payer = Principal::of_gateway(tidegate_ledger::CANARIES_KEY, None);
+            if !spawn(&mut self.canaries, workers, state, Order { endpoint, route, canary: Some(id), payer }) {
+                shared.health.canaries.finished(state.endpoint(endpoint).id(), id);
             }
-        };
-        self.running.spawn_on(asking, runtime);
+        }
     }
+}
+
+/// A probe to send.
+struct Order {
+    endpoint: EndpointIndex,
+    route: ProbeRoute,
+    /// Its id, if it is a canary.
+    canary: Option<u64>,
+    payer: Principal,
+}
+
+/// It is sent whatever routing thinks of the endpoint. False if the endpoint cannot be probed.
+fn spawn(tasks: &mut JoinSet<()>, workers: &Workers, state: &Arc<RoutingState>, order: Order) -> bool {
+    let Order { endpoint, route, canary, payer } = order;
+    let (Some((worker, runtime)), Some(credential)) = (workers.any(), credential_of(route, endpoint, state)) else { return false };
+    let model = state.model(state.endpoint(endpoint).model());
+    let Some(question) = question(model.task, &model.slug, route.api) else { return false };
+    let worker = Arc::clone(worker);
+    let state = Arc::clone(state);
+    let asking = async move {
+        let target = Arc::clone(state.target(endpoint));
+        let endpoint_id = state.endpoint(endpoint).id();
+        let probe = Probe { endpoint, credential, is_canary: canary.is_some() };
+        let seed = canary.unwrap_or_else(|| fastrand::u64(..));
+        if let Err(error) = request(&worker, state, (probe, seed), question, Arc::new(payer)).await {
+            // The day's money is spent, or the edge has no room for more than its clients.
+            tracing::debug!(error = error.plain_fault(false).label(), endpoint = %target.name, "a probe was not sent");
+            worker.shared.metrics.paid_probe(&target.provider.info.slug, HELD_BACK);
+        }
+        // One that has not reached its provider must not count as silent.
+        if let Some(id) = canary {
+            worker.shared.health.canaries.finished(endpoint_id, id);
+        }
+    };
+    tasks.spawn_on(asking, runtime);
+    true
+}
+
+/// Those that share the region's budgets.
+fn edges(shared: &Shared) -> u32 {
+    shared.config.quota.edges.max(shared.spend.quotas.gate().live_edges())
 }
 
 /// The credential that has failed, or else any. Never one that the vendor bills to a client.
@@ -79,6 +120,11 @@ fn credential_of(route: ProbeRoute, endpoint: EndpointIndex, state: &RoutingStat
     let all = state.snapshot.provider(state.endpoint(endpoint).provider()).credentials();
     let usable = all.filter(|(index, credential)| credential.weight() > 0 && !state.is_own_key(*index));
     usable.min_by_key(|(_, credential)| credential.id() != route.credential).map(|(index, _)| index)
+}
+
+/// Whether a model of this kind can be probed.
+pub(crate) fn can_probe(task: Task) -> bool {
+    matches!(task, Task::Converse | Task::Embed | Task::Rerank | Task::Moderate)
 }
 
 /// An image is too expensive for a probe, audio needs a voice or a recording, and a tool has effects.
@@ -102,14 +148,14 @@ pub(crate) fn payer(settings: &Settings, quota: &QuotaConfig) -> Option<Principa
     let parts = if quota.is_shared() { 1 } else { quota.edges.max(1) };
     // Checked to be no more than a million dollars.
     let micro_dollars = (settings.probe_spend_per_day * 1e6).round() as u64 / u64::from(parts);
-    (micro_dollars > 0)
-        .then(|| Principal::of_gateway(tidegate_ledger::PROBES_KEY, Limit::new(Scope::Key, Dimension::Spend(Window::Day), micro_dollars)))
+    let limit = Limit::new(Scope::Key, Dimension::Spend(Window::Day), micro_dollars);
+    (micro_dollars > 0).then(|| Principal::of_gateway(tidegate_ledger::PROBES_KEY, Some(limit)))
 }
 
 async fn request(
     worker: &Arc<Worker>,
     state: Arc<RoutingState>,
-    probe: Probe,
+    (probe, seed): (Probe, u64),
     (api, body): (Api, Value),
     payer: Arc<Principal>,
 ) -> Result<(), EdgeError> {
@@ -139,8 +185,7 @@ async fn request(
         timeout: PROBE_TIMEOUT,
     };
     let held = shared.spend.quotas.reserve(&demand).await?;
-    let intent =
-        Intent { needs, probe: Some(probe), is_unobserved: true, max_attempts: 1, ..Intent::new(model, deadline, fastrand::u64(..)) };
+    let intent = Intent { needs, probe: Some(probe), is_unobserved: true, max_attempts: 1, ..Intent::new(model, deadline, seed) };
     let plan = Plan::new(&state.snapshot, intent).map(Box::new).map_err(|why| EdgeError::NoRoute {
         why: Box::new(why),
         models: Vec::new(),
@@ -191,8 +236,7 @@ async fn request(
 
 /// Label in metrics for a probe that was not sent.
 const HELD_BACK: &str = "held_back";
-/// The least that the Responses API takes.
-const MAX_OUTPUT_TOKENS: u32 = 16;
+const MAX_OUTPUT_TOKENS: u32 = Health::CANARY_OUTPUT_TOKENS;
 
 #[cfg(test)]
 mod tests {

@@ -59,6 +59,7 @@ fn exhausted(generation: &Generation, mut failures: FailedAttempts, why: Option<
     }
     let first = generation.decision().and_then(|decision| decision.models.first());
     failures.retires = first.and_then(|model| generation.context.state.model(*model).config.retires);
+    failures.is_region_cut_off = generation.worker.shared.health.uptime.fault().is_some();
     failures.exhausted(why, requested(generation), generation.now())
 }
 

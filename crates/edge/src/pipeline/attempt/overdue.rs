@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tidegate_routing::{AttemptEnd, AttemptPlan, Check};
+use tidegate_routing::{Abandoned, AttemptEnd, AttemptPlan, Check};
 use tidegate_wire::FailureKind;
 use tokio::time::Instant;
 
@@ -34,6 +34,9 @@ pub(crate) fn check(generation: &mut Generation, attempt: &AttemptPlan) -> Resul
         Check::Wait(wait) | Check::Overdue(wait) => Ok(wait),
         Check::Abandon(_) if progress == tidegate_routing::Progress::Queued => {
             Err(failed(AttemptEnd::OverLimit, seen(FailureKind::RateLimited, "every replica is full")))
+        }
+        Check::Abandon(Abandoned::Unreachable) => {
+            Err(failed(AttemptEnd::Connect, seen(FailureKind::Server, "the provider can no longer be reached")))
         }
         Check::Abandon(_) => {
             let waited = (generation.now() - attempt.started).as_secs_f64();

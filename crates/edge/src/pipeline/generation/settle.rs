@@ -287,7 +287,7 @@ impl Generation {
             if bill.itemization.cost_mismatch {
                 self.worker.shared.metrics.cost_mismatch(&target.provider.info.slug, &target.model);
             }
-            if self.context.is_internal && *self.context.principal.name == *tidegate_ledger::PROBES_KEY {
+            if self.context.is_internal && tidegate_ledger::is_probe_key(&self.context.principal.name) {
                 self.worker.shared.metrics.probe_cost(&target.provider.info.slug, micros);
             }
         }

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use tidegate_health::edge::{Estimates, RegionHealth, Reporter, Routing, Uptime, UptimeView};
-use tidegate_health::record::{Doubt, PROBE_TIMEOUT, ProbeSchedule};
+use tidegate_health::edge::{Canaries, Estimates, RegionHealth, Reporter, Routing, Uptime, UptimeView};
+use tidegate_health::record::{PROBE_TIMEOUT, ProbeSchedule};
 use tidegate_proto::v1::{HealthReport, HealthView};
 use tidegate_routing::{
     AttemptEnd, AttemptOutcome, AttemptPlan, EndpointIndex, Health, Intent, Needs, Next, ObservedState, Plan, Probe, Timestamp,
@@ -25,6 +25,7 @@ pub(crate) struct Edge {
     incarnation: u64,
     uptime: Uptime,
     region: RegionHealth,
+    canaries: Canaries,
     estimates: Estimates,
     schedule: ProbeSchedule,
     probes: usize,
@@ -55,6 +56,7 @@ impl Mesh {
         self.post(first_report, Event::ReportDue { edge });
         let first_renewal = self.any_part_of(Estimates::RENEW_EVERY);
         self.post(first_renewal, Event::Renew { edge });
+        self.post(first_renewal, Event::Canaries { edge });
     }
 
     /// Replaces an edge with a new process of the same name.
@@ -80,6 +82,7 @@ impl Mesh {
             incarnation: self.unix_ms(),
             uptime: Uptime::default(),
             region: RegionHealth::default(),
+            canaries: Canaries::default(),
             estimates: Estimates::default(),
             schedule: ProbeSchedule::default(),
             probes: 0,
@@ -98,18 +101,25 @@ impl Mesh {
 
     /// The state that an edge shows now.
     pub(crate) fn state(&self, edge: usize, endpoint: EndpointIndex) -> ObservedState {
-        let Edge { uptime, region, follows, .. } = &self.edges[edge];
+        let Edge { uptime, region, canaries, follows, .. } = &self.edges[edge];
         let region_name = region_name(edge / self.topology.edges);
-        let view =
-            UptimeView { own: uptime, region, region_name, is_in_mesh: follows.is_some(), now: self.now, unix_micros: self.unix_micros() };
+        let view = UptimeView {
+            own: uptime,
+            region,
+            canaries,
+            region_name,
+            is_in_mesh: follows.is_some(),
+            now: self.now,
+            unix_micros: self.unix_micros(),
+        };
         view.status(self.snapshot.endpoint(endpoint).id()).state
     }
 
     fn parts(&mut self, edge: usize) -> Parts<'_> {
         let unix_micros = self.unix_micros();
         let region_name = region_name(edge / self.topology.edges);
-        let Edge { health, reporter, estimates, uptime, region, follows, .. } = &mut self.edges[edge];
-        let uptime = UptimeView { own: uptime, region, region_name, is_in_mesh: follows.is_some(), now: self.now, unix_micros };
+        let Edge { health, reporter, estimates, uptime, region, canaries, follows, .. } = &mut self.edges[edge];
+        let uptime = UptimeView { own: uptime, region, canaries, region_name, is_in_mesh: follows.is_some(), now: self.now, unix_micros };
         Parts { reporter, estimates, uptime, routing: Routing { snapshot: &self.snapshot, health } }
     }
 
@@ -131,21 +141,34 @@ impl Mesh {
         }
         schedule.keep_due(&mut doubts, ProbeSchedule::MOST_AT_ONCE.saturating_sub(*probes), second);
         for doubt in doubts {
-            self.probe(edge, doubt, upstream);
+            let endpoint = self.edges[edge].health.endpoint_known_as(doubt.endpoint).expect("all edges have the same endpoints");
+            self.probe(edge, endpoint, None, upstream);
         }
     }
 
-    fn probe(&mut self, edge: usize, doubt: Doubt, upstream: &mut dyn Upstream) {
+    pub(super) fn send_canaries(&mut self, edge: usize, upstream: &mut dyn Upstream) {
+        if self.edges[edge].lie == Some(Lie::Flapping) {
+            return;
+        }
+        self.post(Canaries::LOOK_EVERY, Event::Canaries { edge });
+        let edges = self.topology.edges as u32;
+        let Parts { uptime, routing, .. } = self.parts(edge);
+        for canary in uptime.canaries.look(routing, edges, uptime.now) {
+            self.probe(edge, canary.endpoint, Some(canary.id), upstream);
+        }
+    }
+
+    /// `canary` is its id, if it is one.
+    fn probe(&mut self, edge: usize, endpoint: EndpointIndex, canary: Option<u64>, upstream: &mut dyn Upstream) {
         let Edge { health, incarnation, probes, .. } = &mut self.edges[edge];
-        let endpoint = health.endpoint_known_as(doubt.endpoint).expect("all edges have the same endpoints");
         let target = self.snapshot.endpoint(endpoint);
         let (credential, _) = self.snapshot.provider(target.provider()).credentials().next().expect("each provider has one");
         let intent = Intent {
             needs: Needs { prompt_tokens: 10, ..Needs::default() },
-            probe: Some(Probe { endpoint, credential }),
+            probe: Some(Probe { endpoint, credential, is_canary: canary.is_some() }),
             is_unobserved: true,
             max_attempts: 1,
-            ..Intent::new(target.model(), self.now + PROBE_TIMEOUT, self.rng.u64(..))
+            ..Intent::new(target.model(), self.now + PROBE_TIMEOUT, canary.unwrap_or_else(|| self.rng.u64(..)))
         };
         let mut plan = Plan::new(&self.snapshot, intent).expect("an endpoint serves its own model");
         let Next::Attempt(attempt) = plan.next(&self.snapshot, health, self.now) else { return };

@@ -19,6 +19,11 @@ pub(super) trait Gateway {
     /// Called 4 times a second.
     fn tick(&mut self, _now: Timestamp) {}
 
+    /// What its own requests have cost.
+    fn probe_dollars(&self) -> f64 {
+        0.0
+    }
+
     /// Whether the load balancer sends requests to this edge.
     fn is_ready(&self, _edge: usize, _now: Timestamp) -> bool {
         true
@@ -98,7 +103,7 @@ pub(super) struct Loss {
 }
 
 pub(super) struct Finished {
-    score: Score,
+    pub(super) score: Score,
     pub(super) losses: Vec<Loss>,
     /// See [`Providers::first_met`].
     pub(super) first_met: Option<f64>,
@@ -135,6 +140,9 @@ pub(super) fn run_with(gateway: &mut dyn Gateway, workload: Workload, providers:
             (_, None) => {}
         }
     }
+    let probe_dollars = run.gateway.probe_dollars();
+    run.score.bill += probe_dollars;
+    run.score.dollars_wasted += probe_dollars;
     Finished { score: run.score, losses: run.losses, first_met: run.providers.first_met }
 }
 

@@ -7,7 +7,7 @@ use std::fmt;
 
 use fastrand::Rng;
 
-use super::clients::{Loss, run_with};
+use super::clients::{Loss, run_with, time};
 use super::providers::{ALPHA, Fault, Incident, PROVIDERS, Providers};
 use super::tidegate::{Deployment, Tidegate};
 use super::workload::{EDGES, EDGES_PER_REGION, FAULT, Request, Workload, session};
@@ -131,12 +131,43 @@ fn a_hang_loses_time_and_errors_hardly_any() {
 }
 
 #[test]
+fn a_silent_provider_costs_15_seconds_at_first_and_then_nothing_in_any_region() {
+    for fault in [Fault::Hangs(100), Fault::HangsAfterHead] {
+        // A hang that ends before its canary is sent looks like a single lost request.
+        let lasts = |drawn: &Drawn| drawn.incidents[0].until >= FAULT + 30.0;
+        let is_alone = |drawn: &Drawn| drawn.incidents[1..].iter().all(|other| other.fault != fault);
+        let mut losses = Losses::default();
+        for drawn in (0..).map(|seed| Drawn::new(seed, fault)).filter(|drawn| lasts(drawn) && is_alone(drawn)).take(3) {
+            drawn.run(Deployment::Mesh, &mut losses);
+        }
+        assert!(losses.longest > 4.0, "no request has met the hang: {losses:?}");
+        assert_eq!((losses.failed, losses.over_15_seconds, losses.late), (0, 0, 0), "{fault:?}: {losses}");
+    }
+}
+
+#[test]
+fn a_provider_is_shown_as_up_and_has_its_traffic_back_within_a_minute_of_its_repair() {
+    let until = FAULT + 60.0;
+    let providers = || Providers::with_incidents(vec![Incident { fault: Fault::Hangs(100), provider: ALPHA, model: None, until }]);
+    let mut rng = Rng::with_seed(1);
+    let chat = |half_seconds| Request { pause: 0.0, ..Request::chat(f64::from(half_seconds) / 2.0, rng.usize(..3), &mut rng) };
+    let requests: Vec<_> = (400..2 * (until as u32 + 120)).map(chat).collect();
+    for deployment in [Deployment::Mesh, Deployment::Standalone] {
+        let mut gateway = Tidegate::new(Workload::Drawn, providers(), deployment, 1);
+        run_with(&mut gateway, Workload::Drawn, providers(), &requests);
+        assert!(gateway.last_unwell > time(until), "{deployment:?}");
+        assert!(gateway.last_unwell <= time(until + 60.0), "{deployment:?}: {:?}", gateway.last_unwell);
+    }
+}
+
+#[test]
 #[ignore = "the whole table needs an optimized build"]
 fn table() {
     let seeds = std::env::var("SIMULATION_SEEDS").map_or(30, |seeds| seeds.parse().expect("SIMULATION_SEEDS is a number"));
+    let only = std::env::var("SIMULATION_ONLY").unwrap_or_default();
     println!("Requests that fail / lose over 15 s / are sent late and lose over 2 s / the longest loss, in {seeds} incidents\n");
     println!("| Fault | Requests | Mesh | Standalone edges |\n|---|---|---|---|");
-    for fault in FAULTS {
+    for fault in FAULTS.into_iter().filter(|fault| format!("{fault:?}").starts_with(&only)) {
         let [mesh, standalone] = [Deployment::Mesh, Deployment::Standalone].map(|deployment| losses(fault, deployment, 0..seeds));
         println!("| {fault:?} | {} | {mesh} | {standalone} |", mesh.requests);
     }

@@ -101,6 +101,8 @@ pub(super) struct Providers {
     incidents: Vec<Incident>,
     /// When the first attempt began that has met one of them.
     pub(super) first_met: Option<f64>,
+    /// What probes and canaries have cost from [`FAULT`] on.
+    pub(super) probe_dollars: f64,
     /// When each attempt of the last 10 s began that alpha has accepted.
     accepted: VecDeque<f64>,
     /// Cached tokens by provider and conversation.
@@ -131,6 +133,7 @@ impl Providers {
             fault,
             incidents: Vec::new(),
             first_met: None,
+            probe_dollars: 0.0,
             accepted: VecDeque::new(),
             caches: HashMap::new(),
             idle: Default::default(),

@@ -4,16 +4,17 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use tidegate_health::record::PROBE_TIMEOUT;
 use tidegate_routing::{
-    Affinity, AttemptEnd, AttemptOutcome, AttemptPlan, Check, CredentialSpec, EndpointIndex, EndpointSpec, Intent, LimitScope, ModelIndex,
-    ModelSpec, Needs, Next, ObservedState, Placement, Plan, Preferences, Price, Progress, ProviderSpec, Settings, Sign, Snapshot,
-    SnapshotSpec, Timestamp,
+    Affinity, AttemptEnd, AttemptOutcome, AttemptPlan, BreakerState, Check, CredentialSpec, EndpointIndex, EndpointSpec, Intent,
+    LimitScope, ModelIndex, ModelSpec, Needs, Next, ObservedState, Placement, Plan, Preferences, Price, Progress, ProviderSpec, Settings,
+    Sign, Snapshot, SnapshotSpec, Timestamp,
 };
 
 use super::clients::{AttemptId, Gateway, seconds, time};
 use super::providers::{ALPHA, PROVIDERS, Providers, price, round_trip};
 use super::workload::{EDGES, EDGES_PER_REGION, FAULT, REGIONS, Request, Workload};
-use crate::mesh::{Mesh, Topology, Upstream};
+use crate::mesh::{Edge, Mesh, Topology, Upstream};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Deployment {
@@ -31,6 +32,8 @@ pub(super) struct Tidegate {
     /// What probes meet.
     providers: Providers,
     running: HashMap<usize, Running>,
+    /// When an edge has last shown an endpoint as degraded or down, or has held back some of its traffic.
+    pub(super) last_unwell: Timestamp,
 }
 
 struct Running {
@@ -45,7 +48,16 @@ impl Tidegate {
         // The nodes of a region come to the same view, so one stands for all.
         let topology = Topology { regions: REGIONS, nodes: usize::from(deployment == Deployment::Mesh), edges: EDGES_PER_REGION };
         let mesh = Mesh::new(topology, Arc::clone(&snapshot), Timestamp(0), seed);
-        Tidegate { workload, deployment, snapshot, mesh, conversations: Default::default(), providers, running: HashMap::new() }
+        Tidegate {
+            workload,
+            deployment,
+            snapshot,
+            mesh,
+            conversations: Default::default(),
+            providers,
+            running: HashMap::new(),
+            last_unwell: Timestamp(0),
+        }
     }
 }
 
@@ -53,6 +65,9 @@ impl Upstream for Providers {
     fn probe(&mut self, edge: usize, endpoint: EndpointIndex, now: Timestamp) -> Option<(AttemptEnd, Duration)> {
         let request = Request::probe(edge, endpoint.get() / PROVIDERS.len(), now.micros() ^ endpoint.get() as u64);
         let behavior = self.begin(&request, provider_of(endpoint), seconds(now));
+        if seconds(now) >= FAULT {
+            self.probe_dollars += behavior.dollars(behavior.ends_at.min(PROBE_TIMEOUT.as_secs_f64()));
+        }
         Some((behavior.end, Duration::try_from_secs_f64(behavior.ends_at).ok()?))
     }
 }
@@ -63,12 +78,19 @@ impl Gateway for Tidegate {
     }
 
     fn tick(&mut self, now: Timestamp) {
+        if self.workload == Workload::Drawn && self.mesh.edges.iter().any(|edge| is_unwell(edge, now)) {
+            self.last_unwell = now;
+        }
         if self.workload == Workload::FreshEdges && now == time(FAULT) {
             self.conversations = Default::default();
             for edge in 0..EDGES {
                 self.mesh.restart_edge(edge);
             }
         }
+    }
+
+    fn probe_dollars(&self) -> f64 {
+        self.providers.probe_dollars
     }
 
     fn is_ready(&self, edge: usize, _now: Timestamp) -> bool {
@@ -158,6 +180,12 @@ impl Gateway for Tidegate {
             self.mesh.hurry(request.edge);
         }
     }
+}
+
+fn is_unwell(edge: &Edge, now: Timestamp) -> bool {
+    (0..).map(EndpointIndex::new).zip(&edge.shown).any(|(endpoint, (state, _))| {
+        matches!(state, ObservedState::Degraded | ObservedState::Down) || edge.health.breaker(endpoint, now) != BreakerState::Closed
+    })
 }
 
 pub(super) fn preferences(workload: Workload, request: &Request) -> Preferences {

@@ -20,10 +20,17 @@ pub(crate) struct SharedBreaker {
     has_failures: AtomicBool,
     /// Some of them were not reported yet.
     has_news: AtomicBool,
+    /// See [`Health::set_unreachable`](crate::Health::set_unreachable).
+    pub(crate) is_unreachable: AtomicBool,
     /// For the next report: the start of the newest attempt that has responded, completed its stream, and delivered chunks; 0 for none.
     newest: [AtomicU64; 3],
     /// The start of the newest attempt that was served whole. No report resets it.
     served: AtomicU64,
+    /// Likewise the newest that has had content, and the newest probe that was served.
+    content: AtomicU64,
+    probed: AtomicU64,
+    /// See [`Health::suspect_attempts`](crate::Health::suspect_attempts).
+    suspected: AtomicU64,
     /// The tenant of a recent response, when that came, and when one last came for the tenant before it.
     tenant: [AtomicU64; 3],
     state: Mutex<Option<Box<State>>>,
@@ -37,16 +44,16 @@ struct State {
     /// By the record of uptime, and since when this edge knows it.
     down: Option<(Cause, Timestamp)>,
     is_probed: bool,
+    /// Since when its canaries count as silent.
+    silence: Option<Timestamp>,
     /// When the hold began or the last trial did, and the trials so far.
     tried: (Timestamp, u32),
     /// When a response last came although it was overdue.
     late_at: Option<Timestamp>,
-    /// When a stream's response head was last overdue.
-    headless_at: Option<Timestamp>,
     /// The tenant and time of the last failure that was asked about, and when one last followed that of another tenant.
     last_failure: Option<(u64, Timestamp)>,
     several_failed_at: Option<Timestamp>,
-    /// When it was last down.
+    /// When it was last down or hung.
     recovered: Timestamp,
 }
 
@@ -55,6 +62,7 @@ struct State {
 pub(crate) enum Cause {
     Silence,
     Errors,
+    SilentCanary,
     DownElsewhere,
     Down,
     /// Down, because nothing responds.
@@ -67,6 +75,8 @@ pub(crate) struct Hold {
     pub(crate) cause: Cause,
     pub(crate) since: Timestamp,
     pub(crate) next_trial: Timestamp,
+    /// Whether a request would rather wait there than get an error.
+    pub(crate) is_silent: bool,
 }
 
 impl SharedBreaker {
@@ -83,9 +93,37 @@ impl SharedBreaker {
         Timestamp(if self.has_failures() { 0 } else { self.served.load(Relaxed) })
     }
 
+    /// When the newest attempt or probe began that was served whole.
+    pub(crate) fn completed_at(&self) -> Timestamp {
+        Timestamp(self.served.load(Relaxed).max(self.probed.load(Relaxed)))
+    }
+
+    /// When the newest one began that has had content.
+    pub(crate) fn content_at(&self) -> Timestamp {
+        Timestamp(self.content.load(Relaxed)).max(self.completed_at())
+    }
+
+    /// A probe that began at `started` was served.
+    pub(crate) fn probe_served(&self, started: Timestamp) {
+        self.probed.fetch_max(started.micros(), Relaxed);
+    }
+
+    pub(crate) fn suspect(&self, up_to: Timestamp) {
+        self.suspected.fetch_max(up_to.micros(), Relaxed);
+    }
+
+    /// Whether an attempt that has waited since then may be lost.
+    pub(crate) fn is_suspect(&self, since: Timestamp) -> bool {
+        since.micros() <= self.suspected.load(Relaxed)
+    }
+
+    pub(crate) fn set_silent(&self, is_silent: bool, now: Timestamp) {
+        self.with(now, |state| state.silence = is_silent.then(|| state.silence.unwrap_or(now)));
+    }
+
     /// What holds a tenant's requests back. The edge's own success at `worked_at` beats whatever began before it. The region has so many `edges`.
     pub(crate) fn hold(&self, tenant: u64, worked_at: Timestamp, edges: u32, settings: &Settings, now: Timestamp) -> Option<Hold> {
-        self.has_hold().then(|| self.with(now, |state| state.hold(tenant, worked_at, edges, settings))).flatten()
+        self.has_hold().then(|| self.with(now, |state| state.hold(tenant, worked_at, edges, settings, now))).flatten()
     }
 
     /// Whether it holds requests back for a reason that no later success [contradicts](Breaker::is_contradicted_by).
@@ -95,7 +133,7 @@ impl SharedBreaker {
 
     /// Takes the turn for a trial. False if another request was quicker.
     pub(crate) fn begin_trial(&self, tenant: u64, worked_at: Timestamp, edges: u32, settings: &Settings, now: Timestamp) -> bool {
-        self.with(now, |state| match state.hold(tenant, worked_at, edges, settings) {
+        self.with(now, |state| match state.hold(tenant, worked_at, edges, settings, now) {
             Some(hold) if now < hold.next_trial => false,
             Some(_) => {
                 state.tried = (now, state.tried.1.saturating_add(1));
@@ -118,6 +156,7 @@ impl SharedBreaker {
     #[inline]
     pub(crate) fn responded(&self, phase: Phase, started: Timestamp, now: Timestamp) {
         raise(&self.newest[phase as usize], started);
+        raise(&self.content, started);
         if self.has_failures() {
             self.with(now, |state| state.breaker.responded(phase, started));
         }
@@ -181,15 +220,6 @@ impl SharedBreaker {
         self.with(now, |state| state.late_at.is_some_and(|at| now.since(at) <= within))
     }
 
-    pub(crate) fn note_overdue_head(&self, now: Timestamp) {
-        self.with(now, |state| state.headless_at = Some(now));
-    }
-
-    /// Whether a response head was overdue `within` this time. No thinking explains that.
-    pub(crate) fn lacks_heads(&self, within: Duration, now: Timestamp) -> bool {
-        self.with(now, |state| state.headless_at.is_some_and(|at| now.since(at) <= within))
-    }
-
     /// When the oldest overdue attempt began that no response has contradicted.
     pub(crate) fn oldest_overdue(&self, now: Timestamp) -> Option<Timestamp> {
         self.with(now, |state| {
@@ -251,6 +281,12 @@ impl SharedBreaker {
         (cause.is_some() || self.has_hold()) && self.with(now, set)
     }
 
+    /// Closes it after a hang.
+    pub(crate) fn recover(&self, now: Timestamp) {
+        self.close(now);
+        self.with(now, |state| state.recovered = now);
+    }
+
     pub(crate) fn close(&self, now: Timestamp) {
         self.with(now, |state| state.breaker = Breaker::default());
     }
@@ -262,7 +298,7 @@ impl SharedBreaker {
         state.region.take_if(|(_, heard)| now.since(*heard) > REGION_BELIEVED);
         state.breaker.expire(now);
         let result = work(state);
-        let has_hold = state.breaker.opening.is_some() || state.region.is_some() || state.down.is_some();
+        let has_hold = state.breaker.opening.is_some() || state.region.is_some() || state.down.is_some() || state.silence.is_some();
         if !self.has_hold.swap(has_hold, Relaxed) {
             state.tried = (now, 0);
         }
@@ -272,11 +308,13 @@ impl SharedBreaker {
 }
 
 impl State {
-    fn hold(&self, tenant: u64, worked_at: Timestamp, edges: u32, settings: &Settings) -> Option<Hold> {
+    fn hold(&self, tenant: u64, worked_at: Timestamp, edges: u32, settings: &Settings, now: Timestamp) -> Option<Hold> {
         let openings = self.breaker.opening.into_iter().chain(self.region.map(|(opening, _)| opening));
         let of_tenant = openings.filter(|opening| opening.tenant.is_none_or(|only| only == tenant));
         let causes = of_tenant.map(|opening| (if opening.is_silence { Cause::Silence } else { Cause::Errors }, opening.since));
-        let (cause, since) = causes.chain(self.down).filter(|(_, since)| *since >= worked_at).max()?;
+        let of_canaries = self.silence.map(|since| (Cause::SilentCanary, since));
+        let (cause, since) = causes.chain(self.down).filter(|(_, since)| *since >= worked_at).chain(of_canaries).max()?;
+        let is_silent = matches!(cause, Cause::Silence | Cause::Hanging) || of_canaries.is_some();
 
         let (tried, trials) = self.tried;
         // A silence may be chance, which the first trials show soon.
@@ -290,7 +328,9 @@ impl State {
         // The edges of a region take turns without agreeing on them.
         let is_of_region = edges > 1 && (self.region.is_some() || self.down.is_some());
         let turns = if is_of_region { f64::from(edges) * (mix(tried.micros()) % 200) as f64 / 100.0 } else { 1.0 };
-        Some(Hold { cause, since, next_trial: tried + wait.mul_f64(turns) })
+        // Canaries find the end of their silence, so no client has to.
+        let next_trial = if of_canaries.is_some() { now + settings.breaker_open } else { tried + wait.mul_f64(turns) };
+        Some(Hold { cause, since, next_trial, is_silent })
     }
 }
 

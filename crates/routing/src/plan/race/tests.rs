@@ -82,7 +82,7 @@ fn a_stream_that_hangs_after_its_head_is_raced_before_an_impatient_client_leaves
     for (world, timeout, expected) in [
         (cold(), Some(20), Some((10, "b"))),
         (with_early_heads(), Some(20), Some((10, "b"))),
-        (cold(), None, Some((15, "b"))),
+        (cold(), None, None),
         (cold(), Some(600), None),
         (with_early_heads(), Some(600), None),
     ] {
@@ -172,6 +172,8 @@ fn a_cheap_request_is_raced_without_evidence_unless_it_may_queue() {
         (cheap, true, None, None),
         (flex, false, None, None),
         (whole, false, None, None),
+        (crate::Needs { prompt_tokens: 100, max_output: Some(10), ..whole }, false, None, Some((5, "b"))),
+        (crate::Needs { prompt_tokens: 100, max_output: Some(100), ..whole }, false, None, None),
     ] {
         let world = after_whole_responses(has_queue, usual);
         assert_eq!(race_of(&world, &mut start(&world, Intent { needs, ..intent(&world, 1, ORDERED) })), expected, "{needs:?} {has_queue}");
@@ -251,4 +253,60 @@ fn a_request_at_a_silent_endpoint_is_raced_where_it_got_errors_a_few_times() {
         }
     }
     assert_eq!(raced, [5, 7, 11, 19, 35, 67, 112]);
+}
+
+#[test]
+fn a_second_attempt_that_may_be_lost_too_makes_room_for_a_third_endpoint() {
+    for (endpoints, makes_room) in [(&["a", "b", "c"][..], true), (&["a", "b"], false)] {
+        let world = World::new(endpoints.iter().map(|name| endpoint(name, 1_000)).collect());
+        let (mut plan, first) = start(&world, intent(&world, 1, r#"{"order":["a","b"]}"#));
+        world.health.suspect_attempts(first.endpoint, world.now);
+        let raced_at = world.now + 9 * SECOND;
+        let second = plan.race(&world.snapshot, &world.health, &first, true, raced_at).unwrap();
+
+        let now = raced_at + 9 * SECOND;
+        let mut is_abandoned = || matches!(plan.check(&world.snapshot, &world.health, &second, Progress::Waiting, now), Check::Abandon(_));
+        assert!(!is_abandoned(), "it may only think");
+        world.health.suspect_attempts(second.endpoint, now);
+        assert_eq!(is_abandoned(), makes_room);
+        if makes_room {
+            plan.ended(&world.snapshot, &world.health, &second, &crate::testing::outcome(AttemptEnd::FirstTokenTimeout), now);
+            let third = plan.race(&world.snapshot, &world.health, &first, true, now).unwrap();
+            assert_eq!(world.name(third.endpoint), "c");
+        }
+    }
+}
+
+#[test]
+fn an_attempt_is_cut_off_only_if_the_checks_fail_and_its_canary_is_silent() {
+    for (is_unreachable, is_suspect) in [(true, true), (true, false), (false, true)] {
+        let world = with_early_heads();
+        let (mut plan, attempt) = start(&world, intent(&world, 1, ORDERED));
+        world.health.set_unreachable(attempt.endpoint, is_unreachable);
+        if is_suspect {
+            world.health.suspect_attempts(attempt.endpoint, world.now);
+        }
+        let check = plan.check(&world.snapshot, &world.health, &attempt, Progress::Waiting, world.now + 9 * SECOND);
+        assert_eq!(check == Check::Abandon(crate::Abandoned::Unreachable), is_unreachable && is_suspect);
+    }
+}
+
+#[test]
+fn an_operator_sees_a_wait_that_is_far_beyond_its_time_or_suspect() {
+    for (seconds, pings, is_suspect, is_shown) in
+        [(29, false, false, false), (30, false, false, true), (30, true, false, false), (9, true, true, false), (10, true, true, true)]
+    {
+        let world = with_early_heads();
+        let (mut plan, attempt) = start(&world, intent(&world, 1, ORDERED));
+        let now = world.now + seconds * SECOND;
+        plan.heard(&attempt, world.now);
+        if pings {
+            plan.heard(&attempt, now);
+        }
+        if is_suspect {
+            world.health.suspect_attempts(attempt.endpoint, world.now);
+        }
+        plan.check(&world.snapshot, &world.health, &attempt, Progress::Waiting, now);
+        assert_eq!(plan.long_wait(&world.health, &attempt, Progress::Waiting, now).is_some(), is_shown, "{seconds} {pings} {is_suspect}");
+    }
 }

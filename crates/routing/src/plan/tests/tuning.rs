@@ -145,7 +145,7 @@ fn hedges_100_tokens(world: &mut World) -> bool {
 }
 
 fn timeout_in_an_outage(world: &mut World) -> Duration {
-    world.plan(world.intent(1)).usual_timeout(Some(Baseline { p50: 1.0, p95: 2.0 }), world.snapshot.settings())
+    world.plan(world.intent(1)).usual_timeout(Some(Baseline { p95: 2.0 }), world.snapshot.settings())
 }
 
 fn failed(world: &mut World, times: usize) -> &mut World {

@@ -1,0 +1,76 @@
+//! Asks for a canary beside an attempt that waits. Only that tells a provider that hangs from one that thinks, whatever the request is.
+
+use std::time::Duration;
+
+use super::{AttemptPlan, Plan};
+use crate::health::Breakers;
+use crate::{AttemptEnd, AttemptOutcome, CanaryWanted, Health, LimitScope, ProbeResult, Snapshot, Timestamp};
+
+/// A wait for the first token, or a pause of a stream.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Quiet {
+    pub(super) since: Timestamp,
+    /// When the newest attempt began that has got further than this one.
+    pub(super) overtaken_by: Timestamp,
+    pub(super) is_unusual: bool,
+}
+
+impl Plan {
+    /// Asks once while the wait is usual, and then whenever it has doubled. Returns how soon the attempt should ask again.
+    pub(super) fn ask_for_canary(
+        &self,
+        quiet: Quiet,
+        snapshot: &Snapshot,
+        health: &Health,
+        attempt: &AttemptPlan,
+        now: Timestamp,
+    ) -> Duration {
+        let settings = snapshot.settings();
+        let endpoint = snapshot.endpoint(attempt.endpoint);
+        let is_useful = self.candidates.len() > 1 || health.is_unreachable(attempt.endpoint);
+        if !is_useful || self.intent.needs.scope.tier == LimitScope::FLEX || !endpoint.takes_canaries() || !settings.sends_canaries() {
+            return Duration::MAX;
+        }
+        let waited = now.since(quiet.since);
+        if waited < CANARY_AFTER {
+            return CANARY_AFTER - waited;
+        }
+
+        let after = if quiet.is_unusual { quiet.since + waited / 2 } else { quiet.since };
+        if quiet.overtaken_by > after {
+            return Duration::MAX;
+        }
+        health.want_canary(endpoint.id(), CanaryWanted { after, route: self.route_of(snapshot, attempt), is_unusual: quiet.is_unusual });
+        AWAIT_VERDICT
+    }
+
+    /// This plan's probe has ended.
+    pub(super) fn tell_canaries(
+        &self,
+        snapshot: &Snapshot,
+        health: &Health,
+        attempt: &AttemptPlan,
+        outcome: &AttemptOutcome,
+        now: Timestamp,
+    ) {
+        // A model may spend a probe's few tokens on thinking.
+        let end = if outcome.end == AttemptEnd::Empty { AttemptEnd::Success } else { outcome.end };
+        if end == AttemptEnd::Success {
+            for breaker in health.breakers(attempt.endpoint).iter().flat_map(Breakers::both) {
+                breaker.probe_served(attempt.started);
+            }
+        }
+        health.probe_ended(ProbeResult {
+            endpoint: snapshot.endpoint(attempt.endpoint).id(),
+            id: self.intent.seed,
+            sent: attempt.started,
+            took: now.since(attempt.started),
+            end,
+            output_tokens: outcome.output_tokens,
+        });
+    }
+}
+
+/// Most first tokens have come by then.
+const CANARY_AFTER: Duration = Duration::from_secs(4);
+const AWAIT_VERDICT: Duration = Duration::from_millis(500);
