@@ -18,6 +18,7 @@ mod regions;
 mod requests;
 mod uptime;
 mod usage;
+mod waiting;
 
 use std::collections::BTreeSet;
 
@@ -49,6 +50,7 @@ pub use uptime::{UptimeQuery, UptimeReport};
 pub use usage::{
     RegionProgress, Spender, Totals, UsageGap, UsagePage, UsagePaging, UsagePeriod, UsageQuery, UsageReport, UsageRow, UsageScope,
 };
+pub use waiting::{WaitingRequest, WaitingRequests};
 
 use crate::access::Permission::Read;
 use crate::extract::{Path, Query};

@@ -44,3 +44,4 @@ pub(crate) mod teams;
 mod traffic;
 mod troubles;
 pub(crate) mod usage;
+mod waiting;

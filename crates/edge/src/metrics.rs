@@ -143,7 +143,7 @@ impl Metrics {
     /// Reads every series, so it must not be called while a request is served.
     pub(crate) fn request_counts(&self) -> RequestCounts {
         let mut counts =
-            RequestCounts { failed: self.unroutable.get(), first_token: self.served.first_tokens(), ..RequestCounts::default() };
+            RequestCounts { failed: self.unroutable.get(), first_token: self.latency.first_contents(), ..RequestCounts::default() };
         for ([model, status, error_type], count) in series(&self.requests, ["model", "status", "error_type"]) {
             counts.all += count;
             counts.failed += if status.starts_with('5') || SERVER_ERROR_TYPES.contains(&error_type.as_str()) { count } else { 0 };

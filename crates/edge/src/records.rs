@@ -15,3 +15,4 @@ pub(crate) mod remarks;
 pub(crate) mod times;
 pub(crate) mod tools;
 pub(crate) mod traffic;
+pub(crate) mod waiting;

@@ -40,6 +40,7 @@ use crate::records::notes::Notes;
 use crate::records::remarks::PendingRemarks;
 use crate::records::tools::Tools;
 use crate::records::traffic::Traffic;
+use crate::records::waiting::Waits;
 use crate::spend::ledger::Ledger;
 use crate::spend::mesh_totals::MeshTotals;
 use crate::spend::quota::Quotas;
@@ -139,6 +140,7 @@ pub(crate) struct Records {
     pub(crate) list: List,
     pub(crate) remarks: PendingRemarks,
     pub(crate) failures: Failures,
+    pub(crate) waits: Waits,
     pub(crate) errors: Errors,
     pub(crate) detours: Detours,
     pub(crate) traffic: Traffic,

@@ -222,6 +222,7 @@ fn shared(config: EdgeConfig, key_grace: Duration, clock: Clock) -> Arc<Shared> 
             traffic: Default::default(),
             tools: Default::default(),
             failures: Failures::default(),
+            waits: Default::default(),
         },
         load: Load {
             connections: Connections::new(0, 0),

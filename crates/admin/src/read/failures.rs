@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Detour, ModelOutcomes, Unusable};
+use super::{Detour, ModelOutcomes, Unusable, WaitingRequests};
 
 /// Whose failures to list. Without a parameter, those of all clients.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
@@ -86,6 +86,9 @@ pub struct FailureList {
     /// The outcomes of each model that was asked for in that time. Empty if the query has a filter.
     #[serde(default)]
     pub models: Vec<ModelOutcomes>,
+    /// The requests that still run, and have waited beyond their time.
+    #[serde(default)]
+    pub waiting: WaitingRequests,
     /// What is wrong with the processes themselves. Empty if the query has a filter.
     #[serde(default)]
     pub process_problems: Vec<ProcessProblem>,
@@ -178,8 +181,8 @@ pub struct Minute {
     pub requests: Option<u64>,
     /// The number of failed requests by cause.
     pub failed: BTreeMap<FailureCause, u64>,
-    /// The number of responses in each bucket of the time to their first token, or to their end if they were not streamed. Empty if the query has a
-    /// filter.
+    /// The number of responses in each bucket of the time from their request's arrival to their first token, or to their end if they were not
+    /// streamed. Empty if the query has a filter.
     pub first_token: Vec<u64>,
 }
 
@@ -200,6 +203,7 @@ impl FailureList {
             quota_store_refusal: lists.iter().find_map(|list| list.quota_store_refusal.clone()),
             first_token_bounds_ms: lists.first().map(|list| list.first_token_bounds_ms.clone()).unwrap_or_default(),
             models: ModelOutcomes::merge(lists.iter_mut().flat_map(|list| std::mem::take(&mut list.models)).collect()),
+            waiting: WaitingRequests::merge(lists.iter_mut().map(|list| std::mem::take(&mut list.waiting))),
             process_problems: lists.iter_mut().flat_map(|list| std::mem::take(&mut list.process_problems)).collect(),
             unusable: Unusable::merge(lists.iter_mut().flat_map(|list| std::mem::take(&mut list.unusable))),
             detours: Detour::merge(lists.iter_mut().flat_map(|list| std::mem::take(&mut list.detours)).collect()),

@@ -101,7 +101,7 @@ pub(super) fn cards(cx: &Context<'_>, list: &FailureList, marks: &[Mark]) -> Mar
                 @else { (charts::legend(&failed)) (charts::stacked("Failed requests per minute by cause", &axis, &failed, format::compact)) }
             }))
             @if has_all {
-                (ui::card("Latency per minute", "To the first token, or to the end without a stream.", charts::lines("Latency per minute", &axis, &latency, format::latency)))
+                (ui::card("Latency per minute", "What clients waited for the first token, or for the end without a stream.", charts::lines("Latency per minute", &axis, &latency, format::latency)))
             }
         }
         @if let Some(last) = marks.iter().find(|mark| mark.at_ms >= starts_ms[0]) {

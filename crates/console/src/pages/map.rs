@@ -52,7 +52,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
         return Err(AdminError::not_found(format!("The mesh has no region `{unknown}`.")));
     }
     let failing = super::failures::problems(&survey.recent, &catalog, cx.now_ms);
-    let data = Map { faults: faults::of(&mesh, &failing), mesh, demo: demo::state(cx).await };
+    let data = Map { faults: faults::of(&mesh, &failing, &survey.recent.waiting), mesh, demo: demo::state(cx).await };
     cx.respond(&data, None, || {
         let selection = Selection::new(&data.mesh, region, cx.query.get("providers") == Some("all"));
         let map = html! {

@@ -4,14 +4,16 @@ use axum::response::Response;
 use maud::{Markup, html};
 use serde::Serialize;
 use tidegate_admin::Result;
-use tidegate_admin::read::{CredentialRow, FailingRequests, FailureList, FindingRow, Minute, ProviderState, RegionRow, RegionState};
+use tidegate_admin::read::{
+    CredentialRow, FailingRequests, FailureList, FindingRow, Minute, ProviderState, RegionRow, RegionState, WaitingRequests,
+};
 use tidegate_ledger::UsageTotals;
 
 use super::expiring_keys::{self, ExpiringKey};
 use super::matrix::{self, Present, ProviderRow};
 use super::traffic::{Summary, Traffic};
 use super::troubles::{self, Drain, Trouble};
-use super::{breakdown, cluster, failures, marks, quality, setup};
+use super::{breakdown, cluster, failures, marks, quality, setup, waiting};
 use crate::access::Right;
 use crate::catalog::Catalog;
 use crate::context::{Context, Page};
@@ -26,6 +28,8 @@ struct Overview {
     gateway_problems: Vec<String>,
     /// Requests that fail now.
     failing: Vec<FailingRequests>,
+    /// Requests that wait beyond their time.
+    waiting: WaitingRequests,
     /// The number of edges that have said what their clients got. Without any, nothing is known.
     reporting_edges: u32,
     /// Providers that are down.
@@ -77,6 +81,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let data = Overview {
         gateway_problems,
         failing: failures::problems(&recent, &catalog, cx.now_ms),
+        waiting: recent.waiting.clone(),
         reporting_edges: recent.edges,
         quality_incidents: quality::findings(&health.table.quality, u64::MAX),
         drains: troubles::drains(&catalog, &regions, &present),
@@ -151,10 +156,11 @@ fn busiest(traffic: &Traffic, catalog: &Catalog) -> (Vec<Series>, Vec<Ranked>) {
 fn verdict(cx: &Context<'_>, catalog: &Catalog, data: &Overview, recent: &FailureList) -> Markup {
     let is_unserved = data.drains.iter().any(|drain| !drain.unserved_models.is_empty());
     let has_trouble = !data.outages.is_empty() || !data.impaired.is_empty() || !data.quality_incidents.is_empty();
-    let is_well = data.gateway_problems.is_empty() && data.failing.is_empty() && !has_trouble && !is_unserved;
+    let is_well = data.gateway_problems.is_empty() && data.failing.is_empty() && data.waiting.count == 0 && !has_trouble && !is_unserved;
     let failed: u64 = recent.failures.iter().map(|failure| failure.requests).sum();
     html! {
         (failures::banners(cx, &data.failing, recent))
+        (waiting::notice(cx, &data.waiting))
         @for problem in &data.gateway_problems {
             div.notice.warn { (ui::state("warn", "")) p.text { strong { "Gateway: " } (ui::message(problem)) } }
         }

@@ -10,11 +10,12 @@ use std::collections::BTreeMap;
 use axum::response::Response;
 use maud::{Markup, html};
 use serde::Serialize;
-use tidegate_admin::read::{RequestList, RequestQuery, RequestSort, RequestSummary, SortOrder, Spender};
+use tidegate_admin::read::{RequestList, RequestQuery, RequestSort, RequestSummary, SortOrder, Spender, WaitingRequests};
 use tidegate_admin::{AdminError, Result};
 use tidegate_ledger::UnixMillis;
 
 use super::spenders::Spenders;
+use super::waiting;
 use crate::context::{Context, Format, Page};
 use crate::csv;
 use crate::params::{Choice, choice};
@@ -27,6 +28,8 @@ struct Requests {
     key_names: BTreeMap<String, String>,
     /// By the id of a personal key or of tokens.
     people: BTreeMap<String, Spender>,
+    /// Those that still run, whatever the filters are.
+    waiting: WaitingRequests,
 }
 
 const SOURCES: [Choice<bool>; 2] = [choice("recent", "Recent", false), choice("archive", "Archive", true)];
@@ -54,7 +57,13 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     }
     let spenders = Spenders::load(cx, list.requests.iter().map(|request| &*request.key));
     let people = list.requests.iter().filter_map(|request| Some((request.key.clone(), spenders.of(&request.key)?.clone()))).collect();
-    let data = Requests { key_names: cx.key_names(list.requests.iter().map(|request| request.key.clone()).collect()).await, people, list };
+    let waiting = if source.value || query.cursor.is_some() { WaitingRequests::default() } else { waiting::load(cx).await };
+    let data = Requests {
+        waiting,
+        key_names: cx.key_names(list.requests.iter().map(|request| request.key.clone()).collect()).await,
+        people,
+        list,
+    };
     let reach = if source.value { "From ClickHouse. Rejected requests are not exported.".to_owned() } else { format::coverage(&data.list) };
     let is_newest_first = query.sort == RequestSort::Time && query.order == SortOrder::Desc;
     cx.respond(&data, Some(as_csv), || Page {
@@ -64,6 +73,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
             a.button href=(cx.here()) { "Refresh" }
         },
         body: html! {
+            (waiting::card(&data.waiting))
             (search::form(cx, &catalog, &query))
             section.card {
                 @if !data.list.requests.is_empty() {

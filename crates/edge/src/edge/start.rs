@@ -157,6 +157,7 @@ impl Edge {
                 list: link.map_or_else(|| List::own(&config.ledger), |link| List::Mesh { edge: link.edge.clone() }),
                 remarks: PendingRemarks::default(),
                 failures: Failures::default(),
+                waits: Default::default(),
                 errors: Errors::default(),
                 detours: Detours::default(),
                 traffic: Default::default(),

@@ -1,6 +1,7 @@
 //! The histograms of how long requests take, by the client's API.
 
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use prometheus::{Histogram, HistogramVec, Registry};
@@ -14,6 +15,8 @@ pub(crate) struct Latency {
     overhead: HistogramVec,
     /// For each of [`COMMON`], so that its requests look nothing up.
     common: [OnceLock<Series>; COMMON.len()],
+    /// The responses in each bucket of their client's wait for content. Unlike the time to an attempt's first token, it has failovers and races.
+    first_content: [AtomicU64; LONG.len() + 1],
 }
 
 /// The series of one API.
@@ -29,6 +32,7 @@ impl Latency {
             duration: histogram(registry, "tidegate_edge_request_duration_seconds", &["dialect", "stream"], LONG)?,
             overhead: histogram(registry, "tidegate_edge_overhead_seconds", &["dialect"], SHORT)?,
             common: Default::default(),
+            first_content: Default::default(),
         };
         // An idle edge exports them too.
         latency.series(Api::Chat);
@@ -42,6 +46,15 @@ impl Latency {
         };
         series.duration[usize::from(is_stream)].observe(duration.as_secs_f64());
         series.overhead.observe(overhead.as_secs_f64());
+    }
+
+    pub(crate) fn first_content(&self, waited: Duration) {
+        let seconds = waited.as_secs_f64();
+        self.first_content[LONG.partition_point(|bound| *bound < seconds)].fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub(super) fn first_contents(&self) -> Vec<u64> {
+        self.first_content.iter().map(|count| count.load(Ordering::Relaxed)).collect()
     }
 
     fn series(&self, api: Api) -> Series {

@@ -86,15 +86,6 @@ impl Served {
         let common = Arc::clone(self.0.pairs.lock().entry((Arc::clone(provider), Arc::clone(model))).or_default());
         Handle { common, own: OnceLock::new() }
     }
-
-    /// The responses of all pairs in each bucket of the time to the first token.
-    pub(super) fn first_tokens(&self) -> Vec<u64> {
-        let mut all = vec![0; LONG.len() + 1];
-        for Distribution { counts, above, .. } in self.0.pairs.lock().values().filter_map(|numbers| Some(&numbers.get()?.first_token)) {
-            all.iter_mut().zip(counts.iter().chain([above])).for_each(|(sum, count)| *sum += count.load(Ordering::Relaxed));
-        }
-        all
-    }
 }
 
 impl Pair {

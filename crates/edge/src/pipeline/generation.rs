@@ -26,6 +26,7 @@ use crate::pipeline::trace::RequestTrace;
 use crate::records::content::Captured;
 use crate::records::finished::AttemptNote;
 use crate::records::times::Times;
+use crate::records::waiting::Listed;
 use crate::spend::ledger::{Opening, Ticket};
 use crate::spend::quota::ReservationGuard;
 use crate::traffic::failure::AttemptDetails;
@@ -66,6 +67,8 @@ pub(crate) struct Generation {
     /// Set for a line of a batch, until it is charged.
     deferred: Option<Arc<Deferral>>,
     stops: Option<Box<abandoned_billing::Stops>>,
+    /// Set while it waits beyond its time.
+    listed: Option<Box<Listed>>,
 }
 
 /// What a request got when it was let in, and keeps until it is settled.
@@ -141,6 +144,7 @@ impl Generation {
             passes: None,
             deferred: None,
             stops: None,
+            listed: None,
         })
     }
 

@@ -80,7 +80,7 @@ impl Client {
         }
     }
 
-    fn matches(&self, query: &FailureQuery) -> bool {
+    pub(super) fn matches(&self, query: &FailureQuery) -> bool {
         let is = |wanted: &Option<String>, own: &Option<Arc<str>>| wanted.is_none() || wanted.as_deref() == own.as_deref();
         let is_of_team = is(&query.organisation, &self.organisation) && is(&query.workspace, &self.workspace);
         *self == Self::default() || (is_of_team && (self.key.is_none() || is(&query.key, &self.key)))

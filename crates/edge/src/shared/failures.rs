@@ -161,6 +161,7 @@ impl Shared {
         let redis = RedisUse { edges: self.config.quota.is_shared().into(), failing: (!self.spend.quotas.gate().is_store_up()).into() };
         FailureList {
             models: if is_whole { self.model_outcomes(&state, &counts) } else { Vec::new() },
+            waiting: self.records.waits.list(query, &self.region, Timestamp(self.clock.micros())),
             process_problems: if is_whole { self.process_problems() } else { Vec::new() },
             edges_by_region: [(self.region.to_string(), 1)].into(),
             first_token_bounds_ms: first_token_bounds_ms(),

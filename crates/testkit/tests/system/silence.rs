@@ -5,6 +5,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tidegate_provider_sim::{Fault, FaultRule};
 use tidegate_testkit::raw::{RawUpstream, stream_end};
+use tidegate_testkit::wait::until;
 use tidegate_testkit::{Event, Mesh, Stream, Topology, chat, stream};
 
 const CHAT: &str = "/v1/chat/completions";
@@ -41,6 +42,34 @@ async fn a_stream_without_a_head_is_raced_and_the_loser_is_closed() {
     assert!(!Event::text(&raced.collect().await).is_empty());
     hung.closed().await;
     assert_eq!((mesh.hits("other"), mesh.metric("tidegate_edge_retries_total", &[("reason", "race")])), (1, 1.0));
+}
+
+#[tokio::test]
+async fn a_silent_canary_starts_a_race_and_an_operator_sees_who_still_waits() {
+    let topology = Topology::new().provider("silent", |p| p.sim.faults = vec![FaultRule::always(Fault::Hang)]);
+    let mesh = topology.provider("spare", |_| {}).start().await;
+    let request = |provider: Value| {
+        let mut request = chat("m", "hello");
+        request["provider"] = provider;
+        request
+    };
+    let may_move = request(json!({ "order": ["silent"] }));
+    let must_stay = request(json!({ "order": ["silent"], "allow_fallbacks": false }));
+    let waiting = async || mesh.operations().get("/admin/v1/failures").await.json()["waiting"].clone();
+
+    let raced_and_listed = async {
+        assert_eq!(mesh.post(CHAT, &may_move).await.status, 200);
+        assert_eq!(mesh.metric("tidegate_edge_retries_total", &[("reason", "race")]), 1.0);
+        assert_eq!(mesh.post(CHAT, &may_move).await.status, 200);
+        assert_eq!(mesh.metric("tidegate_edge_retries_total", &[("reason", "race")]), 1.0, "the next request avoids it");
+        until("the other request to be listed", async || waiting().await["count"] == 1).await;
+    };
+    // Its client leaves when the other branch ends.
+    tokio::select! {
+        response = mesh.post(CHAT, &must_stay) => panic!("a guess has ended it: {}", response.text()),
+        () = raced_and_listed => {}
+    }
+    until("it to leave the list", async || waiting().await["count"] == 0).await;
 }
 
 #[tokio::test]

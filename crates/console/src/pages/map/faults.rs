@@ -2,7 +2,7 @@
 
 use maud::{Markup, html};
 use serde::Serialize;
-use tidegate_admin::read::{FailingRequests, ProviderState, in_region};
+use tidegate_admin::read::{FailingRequests, ProviderState, WaitingRequests, in_region};
 
 use super::mesh::{Condition, EdgeState, Mesh, Provider, Region};
 use crate::ui::{self, format};
@@ -19,7 +19,7 @@ fn fault(class: &'static str, message: String) -> Fault {
 }
 
 /// Those of the gateway first. Few requests can fail before any state says so.
-pub(super) fn of(mesh: &Mesh, failing: &[FailingRequests]) -> Vec<Fault> {
+pub(super) fn of(mesh: &Mesh, failing: &[FailingRequests], waiting: &WaitingRequests) -> Vec<Fault> {
     let no_leader = of_cluster(mesh).map(|why| fault("bad", format!("{why}. Edges keep serving, but nothing can be changed.")));
     let cuts = mesh.links.iter().filter_map(|link| {
         let ([one, other], via) = (&link.regions, link.via.as_ref()?);
@@ -27,6 +27,7 @@ pub(super) fn of(mesh: &Mesh, failing: &[FailingRequests]) -> Vec<Fault> {
     });
     let of_regions = mesh.regions.iter().flat_map(of_region);
     let of_clients = failing.iter().take(MOST_FAILING).map(|one| fault("bad", format!("{} {}", one.sentence, one.extent())));
+    let of_clients = of_clients.chain(waiting.sentence().map(|sentence| fault("warn", sentence)));
     no_leader.into_iter().chain(of_regions).chain(cuts).chain(mesh.providers.iter().flat_map(of_provider)).chain(of_clients).collect()
 }
 

@@ -101,17 +101,18 @@ impl World {
     }
 
     fn faults(&self) -> Vec<String> {
-        faults::of(&self.mesh(), &[]).into_iter().map(|fault| fault.message).collect()
+        faults::of(&self.mesh(), &[], &self.survey.recent.waiting).into_iter().map(|fault| fault.message).collect()
     }
 }
 
 #[test]
 fn each_fault_is_told_once_and_where_it_is() {
     type Case = (fn(&mut World), &'static [&'static str]);
-    let cases: [Case; 9] = [
+    let cases: [Case; 10] = [
         (|_| {}, &[]),
         (|world| world.set_state("vendor-02", "us", "down"), &["VENDOR-02 is down in us."]),
         (|world| world.lose_edge("edge-eu-2"), &["Edges that have disconnected without notice in eu: edge-eu-2."]),
+        (|world| world.survey.recent.waiting = one_waiting(), &["1 request has waited 361 s for Kelpforge."]),
         (|world| world.survey.recent.redis_by_region.get_mut("us").unwrap().failing = 1, &["Redis fails for 1 of 2 edges in us."]),
         (|world| world.cut_link("ap/eu", "us"), &["The link between ap and eu is cut. Control traffic goes through us."]),
         (|world| world.cut_off("us"), &["No control node or edge of us responds. Its edges may still serve their clients."]),
@@ -216,4 +217,11 @@ fn the_pictures_for_the_browser_are_up_to_date() {
         }
         assert!(std::fs::read_to_string(&path).unwrap() == picture, "{path} is out of date");
     }
+}
+
+fn one_waiting() -> tidegate_admin::read::WaitingRequests {
+    let (id, region, model) = Default::default();
+    let provider = "Kelpforge".to_owned();
+    let request = tidegate_admin::read::WaitingRequest { id, region, model, provider, waited_ms: 361_000, in_stream: false };
+    tidegate_admin::read::WaitingRequests::of(vec![request])
 }

@@ -305,6 +305,7 @@ impl Generation {
             passes: self.passes.take(),
             deferred: None,
             stops: None,
+            listed: None,
         }
     }
 }

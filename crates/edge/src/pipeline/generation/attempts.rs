@@ -163,7 +163,11 @@ impl Generation {
 
     /// The provider's first token (or whole response) came.
     pub(crate) fn record_first_response(&mut self, now: Timestamp) {
+        if self.times.first_response_at.is_none() && !self.context.is_internal && self.deferred.is_none() {
+            self.worker.shared.metrics.latency.first_content(now.since(self.times.received));
+        }
         self.times.first_response_at = Some(now);
+        self.listed = None;
         self.replica_responded(Phase::Start, now);
         let known = self.current.as_ref().and_then(|current| self.context.state.health.block_reason(current.plan.credential));
         if let Some(current) = &mut self.current {
@@ -191,6 +195,8 @@ impl Generation {
 
     /// [`Generation::end_attempt`] where the moment is known.
     pub(crate) fn end_attempt_at(&mut self, end: AttemptEnd, mut details: AttemptDetails, now: Timestamp) {
+        // Its next check lists it again if the other attempt is late too.
+        self.listed = None;
         if end == AttemptEnd::Success {
             self.replica_responded(Phase::Stream, now);
         } else if let Some(attempt) = self.current.as_ref().map(|current| current.plan) {

@@ -7,6 +7,8 @@ use tidegate_routing::{Abandoned, AttemptPlan, Check, Phase, Progress, ReplicaHe
 
 use super::Generation;
 use crate::context::Placement;
+use crate::records::failures::Client;
+use crate::records::waiting::Wait;
 use crate::spend::quota::RENEWED_AFTER;
 
 impl Generation {
@@ -35,7 +37,30 @@ impl Generation {
         {
             self.worker.shared.metrics.abandoned(&state.target(attempt.endpoint).provider.info.slug, why.label());
         }
+        if self.listed.is_none()
+            && let Some(since) = plan.long_wait(&state.health, attempt, progress, now)
+        {
+            self.list_as_waiting(attempt, progress, since);
+        }
         check
+    }
+
+    /// Nobody waits for the gateway's own requests, or for a batch's line.
+    #[cold]
+    fn list_as_waiting(&mut self, attempt: &AttemptPlan, progress: Progress, silent_since: Timestamp) {
+        if self.context.is_internal || self.deferred.is_some() {
+            return;
+        }
+        let target = self.context.state.target(attempt.endpoint);
+        let in_stream = matches!(progress, Progress::Streaming { .. });
+        let wait = Wait {
+            client: Client::of(&self.context.principal),
+            model: Arc::clone(&target.model),
+            provider: target.provider.name.to_string(),
+            since: if in_stream { silent_since } else { self.times.received },
+            in_stream,
+        };
+        self.listed = Some(Box::new(self.worker.shared.records.waits.add(&self.context.arrived.id, wait)));
     }
 
     /// Often enough that a renewal may fail.
@@ -57,6 +82,7 @@ impl Generation {
     /// The stream in progress has continued after a pause.
     #[cold]
     pub(crate) fn resumed(&mut self, pause: Duration, now: Timestamp) {
+        self.listed = None;
         if let (Some(plan), Some(current)) = (&mut self.plan, &self.current) {
             plan.resumed(&self.context.state.health, &current.plan, pause, now);
         }
