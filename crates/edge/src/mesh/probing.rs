@@ -18,7 +18,7 @@ use crate::net::upstream::ConnectionPool;
 use crate::shared::Shared;
 use crate::worker::Workers;
 use paid::Paid;
-pub(crate) use paid::{can_probe, payer};
+pub(crate) use paid::payer;
 
 /// Sends canaries twice a second and probes once, until `stop`.
 pub(crate) async fn run(shared: Arc<Shared>, workers: Arc<Workers>, stop: Shutdown) {

@@ -9,7 +9,6 @@ use tidegate_wire::{ModelName, ProviderInfo, Quirks, Task};
 
 use super::texts::Texts;
 use crate::config::{EndpointConfig, MeshConfig, ModelConfig};
-use crate::mesh::probing::can_probe;
 
 /// What routing knows of a configuration, without connections and credentials. `None` if the configuration fails [`check`](crate::check).
 #[must_use]
@@ -58,8 +57,7 @@ pub(super) fn spec_of(config: &MeshConfig, quirks: &[Arc<Quirks>]) -> SnapshotSp
     let preferred: HashSet<&str> = config.providers.iter().filter(|one| one.is_preferred).map(|one| one.info.slug.as_str()).collect();
     let owners: HashMap<&str, &str> =
         config.providers.iter().filter_map(|one| Some((one.info.slug.as_str(), one.organisation.as_deref()?))).collect();
-    let is_probed = |model: &&ModelConfig| can_probe(Task::of_outputs(model.output_modalities.iter().map(String::as_str)));
-    let probed: HashSet<&str> = config.models.iter().filter(is_probed).map(|model| model.slug.as_str()).collect();
+    let probed: HashSet<&str> = config.models.iter().filter(|model| can_be_probed(model)).map(|model| model.slug.as_str()).collect();
     let mut texts = Texts::default();
     let endpoints = config.endpoints.iter().zip(quirks).map(|(endpoint, quirks)| EndpointSpec {
         tag: texts.share(&endpoint.tag),
@@ -95,6 +93,11 @@ pub(super) fn spec_of(config: &MeshConfig, quirks: &[Arc<Quirks>]) -> SnapshotSp
         endpoints: endpoints.collect(),
         settings: config.settings.clone(),
     }
+}
+
+fn can_be_probed(model: &ModelConfig) -> bool {
+    let task = Task::of_outputs(model.output_modalities.iter().map(String::as_str));
+    matches!(task, Task::Converse | Task::Embed | Task::Rerank | Task::Moderate)
 }
 
 /// The operator's own jurisdictions that an endpoint is in.

@@ -122,11 +122,6 @@ fn credential_of(route: ProbeRoute, endpoint: EndpointIndex, state: &RoutingStat
     usable.min_by_key(|(_, credential)| credential.id() != route.credential).map(|(index, _)| index)
 }
 
-/// Whether a model of this kind can be probed.
-pub(crate) fn can_probe(task: Task) -> bool {
-    matches!(task, Task::Converse | Task::Embed | Task::Rerank | Task::Moderate)
-}
-
 /// An image is too expensive for a probe, audio needs a voice or a recording, and a tool has effects.
 fn question(task: Task, model: &str, api: u8) -> Option<(Api, Value)> {
     let messages = json!([{ "role": "user", "content": "Say OK." }]);
