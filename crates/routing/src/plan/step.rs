@@ -25,6 +25,8 @@ impl Plan {
         let is_glitch = was_turned_away(outcome) && fails_rarely(health, attempt.endpoint, now);
         match end.next_step() {
             NextStep::Stop => self.over = true,
+            // It has only one account to try, and its sender decides when to try again.
+            _ if self.intent.probe.is_some() => self.over = true,
             // The connection has been retired, and another one may lead to a sound backend.
             NextStep::Elsewhere if is_glitch && self.is_last_resort(attempt.endpoint) => {}
             NextStep::Elsewhere if is_glitch && self.pays_to_keep_cache(snapshot, health, attempt, now) => {

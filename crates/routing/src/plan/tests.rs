@@ -849,3 +849,17 @@ proptest! {
         prop_assert_eq!(&tried[0], &tried[1]);
     }
 }
+
+#[test]
+fn a_probe_is_sent_once_however_it_ends() {
+    for end in
+        [AttemptEnd::Unauthorized, AttemptEnd::Forbidden, AttemptEnd::RateLimited, AttemptEnd::ModelNotFound, AttemptEnd::Server(500)]
+    {
+        let world = World::new(vec![endpoint("a", 1_000)]);
+        let probe = crate::Probe { endpoint: world.index("a"), credential: CredentialIndex(0), is_canary: true };
+        let mut plan = world.plan(Intent { probe: Some(probe), is_unobserved: true, max_attempts: 1, ..world.intent(1) });
+        let attempt = world.attempt(&mut plan);
+        world.end(&mut plan, &attempt, end);
+        assert!(matches!(world.next(&mut plan), Next::Exhausted(_)), "{end:?}");
+    }
+}
