@@ -112,7 +112,7 @@ pub(super) const ROUTING: Section = Section {
         counter(
             "tidegate_edge_abandoned_attempts_total",
             &["provider", "reason"],
-            "Attempts that the edge ended, and that the provider may still bill: `timeout`, `outage`, `stalled`.",
+            "Attempts that the edge ended, and that the provider may still bill: `timeout`, `outage`, `stalled`, `unreachable`.",
         ),
         counter("tidegate_edge_hedges_total", &[], "Hedged attempts, started while the first attempt was still pending."),
         gauge(
@@ -139,12 +139,12 @@ pub(super) const ROUTING: Section = Section {
         counter(
             "tidegate_edge_paid_probes_total",
             &["provider", "result"],
-            "[Probes](../operate/uptime.md#probes): the endpoint `works` or `fails`, it has rejected or queued the probe (`unanswered`), or the day's money is spent (`held_back`).",
+            "[Probes](../operate/uptime.md#probes), and canaries that were served: the endpoint `works` or `fails`, it has rejected or queued the probe (`unanswered`), or the day's money is spent (`held_back`).",
         ),
         counter(
             "tidegate_edge_paid_probes_cost_microdollars_total",
             &["provider"],
-            "What they cost, in millionths of a US dollar; `tidegate_edge_cost_microdollars_total` includes it.",
+            "What probes and canaries cost, in millionths of a US dollar; `tidegate_edge_cost_microdollars_total` includes it.",
         ),
         counter(
             "tidegate_edge_unpriced_responses_total",

@@ -45,7 +45,8 @@ pub struct Settings {
     pub jitter: f64,
     /// Check for free whether providers' hosts can be reached. That tells a fault of your network from theirs, and `/health/region` needs it.
     pub probe_hosts: bool,
-    /// Daily budget per region, in US dollars, for small probe requests to endpoints that fail or are silent. Uptime needs them. 0 disables them.
+    /// Daily budget per region, in US dollars, for small probe requests to endpoints that fail or are silent. Uptime needs them. Canaries get as
+    /// much again, plus 1% of the spend. 0 disables both.
     pub probe_spend_per_day: f64,
     /// Length of the ramp after an endpoint was down or has appeared.
     pub ramp: Duration,
@@ -98,7 +99,7 @@ pub struct Settings {
     pub first_token_timeout_most: Duration,
     /// An attempt from before a confirmed outage fails over after this multiple of the endpoint's p95.
     pub first_token_timeout_factor: f64,
-    /// Race overdue attempts, and fail them over as soon as their endpoint's outage is confirmed. Providers may bill the abandoned attempts.
+    /// Send canaries, race overdue attempts, and fail them over as soon as their endpoint's outage is confirmed. Providers may bill the abandoned attempts.
     pub early_failover: bool,
     /// Silence between two chunks that ends a stream in a confirmed outage. Otherwise it takes 10 times as long.
     pub idle_timeout: Duration,

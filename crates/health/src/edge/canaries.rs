@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tidegate_proto::v1::{ServedCanary, SilentScope};
-use tidegate_routing::{AttemptEnd, CanaryWanted, EndpointId, EndpointIndex, Health, ProbeResult, ProbeRoute, Timestamp};
+use tidegate_routing::{AttemptEnd, CanaryWanted, EndpointId, EndpointIndex, Health, ProbeResult, ProbeRoute, Timestamp, was_hang};
 
 use super::Routing;
 use crate::ages::{ago, millis};
@@ -42,7 +42,7 @@ struct State {
     /// Those that are silent for others.
     hearsay: BTreeMap<u64, Hearsay>,
     /// Those that routing was last told are silent.
-    told: BTreeSet<u64>,
+    told: BTreeMap<u64, Timestamp>,
     /// For the region.
     unreported: BTreeMap<EndpointId, (Timestamp, Duration)>,
     /// See [`Canaries::finished`].
@@ -153,7 +153,7 @@ impl Round<'_> {
             let Some(endpoint) = health.endpoint_known_as(*id) else { continue };
             let Some(member) = health.domain_member(endpoint) else { continue };
             series.renew(health.completed_at(id.0), self.now);
-            health.suspect_attempts(endpoint, series.suspects_up_to(self.now));
+            health.suspect_attempts(endpoint, series.suspects_up_to);
             let is_repeated = series.is_repeat_due(self.now);
             if is_repeated {
                 repeats.push((endpoint, series.route));
@@ -173,8 +173,8 @@ impl Round<'_> {
         }
 
         for (scope, since) in known.iter().filter(|(scope, _)| !self.state.own.contains_key(scope)) {
-            if let Some(endpoint) = health.endpoint_known_as(EndpointId(*scope)).filter(|_| health.completed_at(*scope) > *since) {
-                health.end_silence(endpoint, *since, self.now);
+            if was_hang(*since, self.now) && health.completed_at(*scope) > *since {
+                health.end_hang(*scope, self.now);
             }
         }
         for (endpoint, route) in repeats {
@@ -225,16 +225,16 @@ impl Round<'_> {
     }
 
     fn tell_routing(&mut self) {
-        let mut silent: BTreeSet<u64> = self.state.own.keys().copied().collect();
+        let mut silent = self.state.own.clone();
         for (scope, hearsay) in &self.state.hearsay {
             // This edge's own canary gets the time to contradict it, or conversations would move for a moment.
             if self.now.since(hearsay.first_heard) >= CHECKED_WITHIN && !self.has_responded(*scope, hearsay.since) {
-                silent.insert(*scope);
+                silent.entry(*scope).and_modify(|since| *since = hearsay.since.min(*since)).or_insert(hearsay.since);
             }
         }
 
-        for scope in self.state.told.union(&silent) {
-            self.routing.health.set_silent(*scope, silent.contains(scope), self.now);
+        for scope in self.state.told.keys().chain(silent.keys()) {
+            self.routing.health.set_silent(*scope, silent.get(scope).copied(), self.now);
         }
         self.state.told = silent;
     }

@@ -95,6 +95,7 @@ impl UptimeView<'_> {
             is_drained: endpoint.drained,
             is_slow: routing.health.is_slow(index),
             is_failing: routing.health.is_failing(index, self.now),
+            is_silent: routing.health.is_silent(index, self.now),
             is_down_elsewhere: false,
         });
         if self.region.may_lack_observations(self.now) {

@@ -17,6 +17,8 @@ pub struct Configured<'a> {
     pub is_slow: bool,
     /// Its failure score moves traffic.
     pub is_failing: bool,
+    /// Routing avoids it because it does not respond.
+    pub is_silent: bool,
     /// Another region has confirmed its outage.
     pub is_down_elsewhere: bool,
 }

@@ -155,6 +155,9 @@ impl Recorder {
                 let not_connected = observations.all.iter().filter(|seen| seen.sign == Sign::NotConnected);
                 not_connected.for_each(|seen| self.reach.note_failures(slug, seen.second.min(now), seen.count));
             }
+            if one.is_silent {
+                provider.silences_ahead = provider.silences_ahead.max(1);
+            }
         }
         self.arrived.clear();
         if kept.len() < self.provider_of.len() {

@@ -29,6 +29,7 @@ impl Fleet {
             is_slow: self.paces.0.get(&id.0).is_some_and(|pace| pace.is_shown),
             is_failing: self.failure_rates.is_degraded(endpoint.domain, id.0)
                 || [id.0, endpoint.domain].into_iter().any(|scope| self.breakers.has_streak(scope)),
+            is_silent: self.silences.scope_of(id, None).is_some(),
             is_down_elsewhere: self.outages.is_down_elsewhere(id, endpoint.domain),
         });
         for (minute, counts) in self.uptime.update(&mut all, self.observed_at) {

@@ -68,10 +68,10 @@ impl Fleet {
         }
 
         for (scope, since) in self.silences.here.iter().filter(|(scope, _)| !here.contains_key(scope)) {
-            let Some(domain) = self.domains.get(&EndpointId(*scope)).filter(|_| was_hang(*since, now)) else { continue };
-            self.failure_rates.forget(*domain);
-            self.breakers.close(*scope);
-            self.breakers.close(*domain);
+            if was_hang(*since, now) {
+                self.failure_rates.forget(*scope);
+                self.breakers.close(*scope);
+            }
         }
 
         // The log has no time for a silence. Its first canary was sent at least so long before.

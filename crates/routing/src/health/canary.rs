@@ -83,24 +83,27 @@ impl Health {
         self.breaker_of(scope).map_or_else(Timestamp::default, super::SharedBreaker::completed_at)
     }
 
-    /// Holds new requests back from an endpoint or a failure domain, by its id, while its canaries are silent.
-    pub fn set_silent(&self, scope: u64, is_silent: bool, now: Timestamp) {
+    /// Holds new requests back from an endpoint or a failure domain, by its id, while its canaries are silent. `since` is when the first was sent.
+    pub fn set_silent(&self, scope: u64, since: Option<Timestamp>, now: Timestamp) {
         if let Some(breaker) = self.breaker_of(scope) {
-            breaker.set_silent(is_silent, now);
+            breaker.set_silent(since, now);
         }
     }
 
-    /// A hang that began at `since` is over. If it has lasted, what it has cost no longer counts against the provider, and traffic returns.
-    pub fn end_silence(&self, endpoint: EndpointIndex, since: Timestamp, now: Timestamp) {
-        let Some((cell, breakers)) = self.cell(endpoint).zip(self.breakers(endpoint)) else { return };
-        if was_hang(since, now) {
-            cell.with(|state| state.has_recovered = true);
-            breakers.endpoint.recover(now);
-            breakers.domain.close(now);
+    /// A [hang](was_hang) of an endpoint or a failure domain is over. What it has cost no longer counts against the provider, so that traffic returns.
+    pub fn end_hang(&self, scope: u64, now: Timestamp) {
+        if let Some(breaker) = self.breaker_of(scope) {
+            breaker.recover(now);
+        }
+        let endpoint = self.endpoint_known_as(EndpointId(scope));
+        for (index, cell) in (0..).map(EndpointIndex::new).zip(&self.endpoints) {
+            if endpoint == Some(index) || self.domain_of(index) == Some(scope) {
+                cell.with(|state| state.has_recovered = true);
+            }
         }
     }
 
-    /// The attempts at an endpoint that began up to this moment and still wait may be lost. No recovery takes that back.
+    /// The attempts at an endpoint that began up to this moment and still wait may be lost.
     pub fn suspect_attempts(&self, endpoint: EndpointIndex, up_to: Timestamp) {
         if let Some(cell) = self.cell(endpoint) {
             cell.breaker.suspect(up_to);

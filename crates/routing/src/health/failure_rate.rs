@@ -80,9 +80,12 @@ impl FailureRates {
         of_edge.failures = (of_edge.failures + failures).max(0.0);
     }
 
-    /// A hang in a failure domain is over.
-    pub fn forget(&mut self, domain: u64) {
-        self.domains.remove(&domain);
+    /// A hang of an endpoint or a failure domain is over.
+    pub fn forget(&mut self, scope: u64) {
+        self.domains.remove(&scope);
+        for domain in self.domains.values_mut() {
+            domain.endpoints.remove(&scope);
+        }
     }
 
     /// The rates of the failure domains in which any is notable. `edges` is how many edges report.
@@ -121,7 +124,7 @@ impl FailureRates {
             });
             tally.into_iter().filter(|tally| *tally != Tally::default()).for_each(|tally| self.add(domain, endpoint, "", tally));
             if has_recovered {
-                self.forget(domain);
+                self.forget(endpoint);
             }
         }
         let by_scope = |rates: &[FailureRate]| rates.iter().map(|rate| (rate.scope, rate.percent)).collect::<HashMap<u64, u8>>();

@@ -96,6 +96,11 @@ impl Health {
             || self.cell(endpoint).is_some_and(|cell| cell.with(|state| state.is_degraded))
     }
 
+    /// Whether requests are held back from an endpoint because it does not respond.
+    pub fn is_silent(&self, endpoint: EndpointIndex, now: Timestamp) -> bool {
+        self.breakers(endpoint).and_then(|breakers| breakers.hold(0, now)).is_some_and(|hold| hold.is_silent)
+    }
+
     /// Since when no new attempt has got a response, if the endpoint is held back and has overdue attempts.
     pub fn silent_since(&self, endpoint: EndpointIndex, now: Timestamp) -> Option<Timestamp> {
         let breakers = self.breakers(endpoint)?;

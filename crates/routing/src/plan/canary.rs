@@ -44,6 +44,14 @@ impl Plan {
         AWAIT_VERDICT
     }
 
+    /// Whether this request still stays at an endpoint whose canaries have only just turned silent. A provider that has begun to queue serves them
+    /// soon, and a long prompt costs many times as much elsewhere.
+    pub(super) fn awaits_late_canary(&self, breakers: &Breakers<'_>, now: Timestamp) -> bool {
+        let is_dear = self.decision.has_cache_to_lose || self.class > 1;
+        let silent_since = || breakers.both().into_iter().filter_map(|breaker| breaker.silent_since(now)).min();
+        is_dear && silent_since().is_some_and(|since| now.since(since) < DEAR_AFTER)
+    }
+
     /// This plan's probe has ended.
     pub(super) fn tell_canaries(
         &self,
@@ -73,4 +81,6 @@ impl Plan {
 
 /// Most first tokens have come by then.
 const CANARY_AFTER: Duration = Duration::from_secs(4);
+/// From when the first canary was sent.
+const DEAR_AFTER: Duration = Duration::from_secs(8);
 const AWAIT_VERDICT: Duration = Duration::from_millis(500);

@@ -233,6 +233,9 @@ impl Plan {
             state.ramp_from = state.ramp_from.max(Some(breakers.endpoint.recovered(now)));
         }
         let Some(hold) = breakers.hold(self.intent.tenant, now).filter(|_| entry.gate == Gate::Open) else { return };
+        if hold.cause == Cause::SilentCanary && self.awaits_late_canary(breakers, now) {
+            return;
+        }
         (entry.failing, entry.degraded, entry.silent) = (100, true, hold.is_silent);
         // Mere slowness never overrides a fixed order.
         let may_be_slow = || now.since(hold.since) < ORDER_GRACE || breakers.domain.responds_late(ORDER_GRACE, now);

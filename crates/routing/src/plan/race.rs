@@ -5,10 +5,10 @@ use std::time::Duration;
 use super::decide::TOLERATED_FAILURES;
 use super::timeouts::{OVERDUE_FACTOR, seconds, without_baseline};
 use super::watch::Watch;
-use super::{AttemptPlan, Fallbacks, Next, Plan};
+use super::{AttemptPlan, Candidate, CandidateState, Fallbacks, Next, Plan};
 use crate::gate::Gate;
 use crate::record::Considered;
-use crate::{EndpointIndex, Health, LimitScope, ProviderIndex, ReasoningEffort, Settings, Snapshot, Timestamp};
+use crate::{AttemptEnd, EndpointIndex, Health, LimitScope, ProviderIndex, ReasoningEffort, Settings, Snapshot, Timestamp};
 
 /// The races of one request.
 #[derive(Clone, Copy, Debug, Default)]
@@ -87,7 +87,8 @@ impl Plan {
         let settings = snapshot.settings();
         let watch = self.running_mut(attempt)?.watch;
         let breakers = health.breakers(attempt.endpoint)?;
-        let is_down = watch.has_met_hang || breakers.endpoint.is_suspect(watch.since) || self.races.has_been_down(now);
+        let is_suspect = breakers.endpoint.is_suspect(watch.since) && !self.awaits_late_canary(&breakers, now);
+        let is_down = watch.has_met_hang || is_suspect || self.races.has_been_down(now);
         let cheap_after = self.cheap_race_after(&watch, snapshot, attempt);
         if !self.may_race(settings) || now < self.races.not_before || !(watch.is_overdue || is_down || cheap_after.is_some()) {
             return None;
@@ -109,11 +110,13 @@ impl Plan {
         let is_free = is_down || (is_held && is_last_chance);
         let budget = health.budget(self.intent.models[0]).filter(|budget| is_free || budget.balance(settings, now) >= 1.0)?;
         // The client of a whole response notices a hang by itself.
-        let may_repeat = may_repeat && !self.intent.needs.buffered && !is_held;
+        let is_lost = is_down && self.has_recovered(attempt.endpoint, watch.since, health, now);
+        let may_repeat = may_repeat && !is_held && (!self.intent.needs.buffered || is_lost);
         let model = self.candidates.iter().find(|one| one.endpoint == attempt.endpoint && !is_failing).map(|one| one.model);
         let beside = Beside { endpoint: attempt.endpoint, provider: snapshot.endpoint(attempt.endpoint).provider(), model, may_repeat };
         if is_down || is_held {
             self.reopen_alive();
+            self.reopen_recovered(health, now);
         }
         // A race leaves the request all of its failovers.
         let max_attempts = self.max_attempts;
@@ -167,10 +170,29 @@ impl Plan {
         }
         let waited = now.since(watch.since);
         let is_suspect = health.breakers(attempt.endpoint).is_some_and(|breakers| breakers.endpoint.is_suspect(watch.since));
-        if is_suspect && waited >= settings.first_token_timeout_least && self.has_healthy_alternative(health, attempt, now) {
+        let has_recovered =
+            |one: &Candidate| one.state == CandidateState::Untried && self.has_recovered(one.endpoint, watch.since, health, now);
+        let has_better_place = || self.has_healthy_alternative(health, attempt, now) || self.candidates.iter().any(has_recovered);
+        if is_suspect && waited >= settings.first_token_timeout_least && has_better_place() {
             return true;
         }
         self.head_overdue_after(watch, settings, health, attempt).is_some_and(|after| waited >= after.max(AGAIN_AFTER))
+    }
+
+    /// Whether an endpoint has served a request that began after an attempt, and nothing holds it back. A new attempt has a better chance there.
+    fn has_recovered(&self, endpoint: EndpointIndex, since: Timestamp, health: &Health, now: Timestamp) -> bool {
+        health.breakers(endpoint).is_some_and(|all| all.endpoint.completed_at() > since && all.hold(self.intent.tenant, now).is_none())
+    }
+
+    /// Makes the endpoints candidates again at which this request has waited in vain before they recovered.
+    fn reopen_recovered(&mut self, health: &Health, now: Timestamp) {
+        for choice in self.decision.attempts.iter().filter(|choice| choice.end == Some(AttemptEnd::FirstTokenTimeout)) {
+            let Some(chosen) = choice.chosen.filter(|chosen| self.has_recovered(chosen.endpoint, choice.at, health, now)) else { continue };
+            for candidate in self.candidates.iter_mut().filter(|one| one.endpoint == chosen.endpoint && one.state == CandidateState::Tried)
+            {
+                candidate.state = CandidateState::Untried;
+            }
+        }
     }
 
     /// When a stream should have had its response head, if it has none and that can be known.

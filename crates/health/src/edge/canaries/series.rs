@@ -17,8 +17,10 @@ pub(super) struct Series {
     unanswered: Option<Timestamp>,
     /// When one has last run out of time.
     timed_out: Timestamp,
-    /// The attempts that began up to this moment have waited through that one.
-    lost: Timestamp,
+    /// The attempts that began up to this moment have waited through a silence, and may be lost. No recovery takes that back.
+    pub(super) suspects_up_to: Timestamp,
+    /// The same before the present silence.
+    suspects_before: Timestamp,
     /// When the newest was sent that was served: at this edge, and at any of the region.
     served: Timestamp,
     served_in_region: Timestamp,
@@ -51,10 +53,17 @@ impl Series {
             self.served = self.served.max(result.sent);
             self.rejections = 0;
             self.learn(result, now);
+            // The first of the silent ones is served after all, so the endpoint was only slow.
+            if self.running.iter().any(|(id, sent)| *id == result.id && self.unanswered == Some(*sent)) {
+                self.suspects_up_to = self.suspects_before;
+            }
         } else if result.took >= self.timeout() || (result.end == AttemptEnd::Connect && result.took >= LOST_PACKETS) {
             self.timed_out = now;
-            // The attempts of its first seconds may have met the same hang.
-            self.lost = if result.end == AttemptEnd::Connect { self.lost } else { result.sent + LEAST_TIMEOUT };
+            // Also if later ones were served: it has met a short hang, as the attempts of its first seconds may have.
+            if result.end != AttemptEnd::Connect {
+                self.suspects_before = self.suspects_before.max(result.sent + LEAST_TIMEOUT);
+                self.suspects_up_to = self.suspects_up_to.max(self.suspects_before);
+            }
         } else if is_canary {
             self.rejected(result.id, now);
         }
@@ -90,18 +99,22 @@ impl Series {
         if self.running.is_empty() && now.since(self.timed_out) > SILENCE_LASTS {
             self.unanswered = None;
         }
+
+        if self.silent_since(now).is_some() {
+            self.suspects_up_to = now;
+        } else {
+            self.suspects_before = self.suspects_up_to;
+        }
+        // Requests have long been served too quickly to need a canary.
+        if self.unanswered.is_none() && completed.since(self.served.max(self.served_in_region)) > QUICK_AGAIN_AFTER {
+            self.recent = Default::default();
+            self.slowest = Default::default();
+        }
     }
 
     /// When the first of the silent canaries was sent.
     pub(super) fn silent_since(&self, now: Timestamp) -> Option<Timestamp> {
         self.unanswered.filter(|since| now.since(*since) + TIMER_SLACK >= self.timeout())
-    }
-
-    /// The attempts that began up to this moment may be lost.
-    ///
-    /// If a later response contradicts a silent canary, it may only be slow. Once it has run out of time, it has met a short hang.
-    pub(super) fn suspects_up_to(&self, now: Timestamp) -> Timestamp {
-        if self.silent_since(now).is_some() { now } else { self.lost }
     }
 
     /// A second one goes out before the first counts as silent, so that one slow response moves nothing. Later ones find the recovery.
@@ -164,6 +177,7 @@ const LEAST_TIMEOUT: Duration = Duration::from_secs(5);
 const TIMER_SLACK: Duration = Duration::from_millis(100);
 /// A connection that fails after this long was not refused: its packets have vanished.
 const LOST_PACKETS: Duration = Duration::from_secs(1);
+const QUICK_AGAIN_AFTER: Duration = Duration::from_secs(60);
 const SLOWEST_COUNTS: Duration = Duration::from_secs(120);
 const LONGEST_INTERVAL: Duration = Duration::from_secs(15);
 /// Without further canaries, clients' trials must find the recovery.

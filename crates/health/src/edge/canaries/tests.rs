@@ -74,14 +74,14 @@ impl Edge {
         self.start(Intent { needs, preferences, ..Intent::new(ModelIndex::new(model), self.now() + Duration::from_secs(600), 1) })
     }
 
-    /// Sends a large request for the first model that gets no response.
+    /// Sends a request for the first model that gets no response.
     fn wait(&mut self) -> &mut Edge {
-        self.waiting.push(self.request(0, large()));
+        self.waiting.push(self.request(0, whole()));
         self
     }
 
     fn goes_to_a(&self, model: u32) -> bool {
-        self.request(model, large()).1.endpoint.get() < MODELS as usize
+        self.request(model, whole()).1.endpoint.get() < MODELS as usize
     }
 
     fn run_until(&mut self, second: f64) -> &mut Edge {
@@ -129,8 +129,8 @@ impl Edge {
     }
 }
 
-fn large() -> Needs {
-    Needs { prompt_tokens: 100_000, buffered: true, ..Needs::default() }
+fn whole() -> Needs {
+    Needs { prompt_tokens: 5_000, buffered: true, ..Needs::default() }
 }
 
 #[test]
@@ -203,6 +203,30 @@ fn a_provider_that_queues_gets_more_time_after_its_first_canary() {
 }
 
 #[test]
+fn a_long_prompt_waits_3_seconds_more_for_a_provider_that_begins_to_queue() {
+    let long = Needs { prompt_tokens: 300_000, ..whole() };
+    let queues: Provider = |_, _| (AttemptEnd::Success, 7.0);
+    let hangs_briefly: Provider = |_, second| (AttemptEnd::Success, if second < 7.0 { NEVER } else { 2.0 });
+    for (a, raced_at) in [(queues, &[][..]), (HANGS, &[12.0]), (hangs_briefly, &[10.0])] {
+        let mut edge = Edge::new(a);
+        edge.waiting.push(edge.request(0, long));
+        edge.run_until(9.5);
+        assert!(!edge.goes_to_a(0));
+        assert_eq!(edge.request(0, long).1.endpoint.get(), 0, "it keeps its cache");
+        assert_eq!(edge.run_until(100.0).raced_at, raced_at);
+    }
+}
+
+#[test]
+fn a_slow_spell_is_forgotten_after_a_minute_of_quick_responses() {
+    let mut edge = Edge::new(|_, second| (AttemptEnd::Success, if second < 10.0 { 4.5 } else { NEVER }));
+    edge.wait().run_until(9.0).waiting.clear();
+    let (mut plan, attempt) = edge.run_until(70.0).request(0, whole());
+    plan.ended(&edge.snapshot, &edge.health, &attempt, &AttemptOutcome::new(AttemptEnd::Success, Duration::ZERO), edge.now());
+    assert_eq!(edge.run_until(80.0).wait().run_until(100.0).raced_at, [89.0]);
+}
+
+#[test]
 fn errors_are_no_silence_and_make_canaries_rare() {
     let mut edge = Edge::new(|_, _| (AttemptEnd::RateLimited, 0.5));
     edge.wait().run_until(300.0);
@@ -213,14 +237,14 @@ fn errors_are_no_silence_and_make_canaries_rare() {
 
 #[test]
 fn none_is_sent_where_it_would_say_nothing_or_is_not_allowed() {
-    let flex = Needs { scope: LimitScope { api: 0, tier: LimitScope::FLEX }, ..large() };
+    let flex = Needs { scope: LimitScope { api: 0, tier: LimitScope::FLEX }, ..whole() };
     let default = Settings::default;
     let cases: [(_, fn(&mut EndpointSpec), _); 5] = [
-        (default(), |endpoint| endpoint.has_queue = true, large()),
-        (default(), |endpoint| endpoint.can_be_probed = false, large()),
+        (default(), |endpoint| endpoint.has_queue = true, whole()),
+        (default(), |endpoint| endpoint.can_be_probed = false, whole()),
         (default(), |_| (), flex),
-        (Settings { probe_spend_per_day: 0.0, ..default() }, |_| (), large()),
-        (Settings { early_failover: false, ..default() }, |_| (), large()),
+        (Settings { probe_spend_per_day: 0.0, ..default() }, |_| (), whole()),
+        (Settings { early_failover: false, ..default() }, |_| (), whole()),
     ];
     for (case, (settings, change, needs)) in cases.into_iter().enumerate() {
         let mut edge = Edge::with(HANGS, settings, change);

@@ -44,7 +44,7 @@ struct State {
     /// By the record of uptime, and since when this edge knows it.
     down: Option<(Cause, Timestamp)>,
     is_probed: bool,
-    /// Since when its canaries count as silent.
+    /// When the first of its silent canaries was sent.
     silence: Option<Timestamp>,
     /// When the hold began or the last trial did, and the trials so far.
     tried: (Timestamp, u32),
@@ -109,7 +109,7 @@ impl SharedBreaker {
     }
 
     pub(crate) fn suspect(&self, up_to: Timestamp) {
-        self.suspected.fetch_max(up_to.micros(), Relaxed);
+        self.suspected.store(up_to.micros(), Relaxed);
     }
 
     /// Whether an attempt that has waited since then may be lost.
@@ -117,8 +117,13 @@ impl SharedBreaker {
         since.micros() <= self.suspected.load(Relaxed)
     }
 
-    pub(crate) fn set_silent(&self, is_silent: bool, now: Timestamp) {
-        self.with(now, |state| state.silence = is_silent.then(|| state.silence.unwrap_or(now)));
+    pub(crate) fn set_silent(&self, since: Option<Timestamp>, now: Timestamp) {
+        self.with(now, |state| state.silence = since);
+    }
+
+    /// When the first of its silent canaries was sent.
+    pub(crate) fn silent_since(&self, now: Timestamp) -> Option<Timestamp> {
+        self.has_hold().then(|| self.with(now, |state| state.silence)).flatten()
     }
 
     /// What holds a tenant's requests back. The edge's own success at `worked_at` beats whatever began before it. The region has so many `edges`.

@@ -310,3 +310,26 @@ fn an_operator_sees_a_wait_that_is_far_beyond_its_time_or_suspect() {
         assert_eq!(plan.long_wait(&world.health, &attempt, Progress::Waiting, now).is_some(), is_shown, "{seconds} {pings} {is_suspect}");
     }
 }
+
+#[test]
+fn a_request_that_two_providers_have_lost_goes_to_the_first_that_recovers() {
+    for (recovered, silent) in [("a", "b"), ("b", "a")] {
+        let mut world = World::new(vec![endpoint("a", 1_000), endpoint("b", 1_000)]);
+        let needs = crate::Needs { buffered: true, ..crate::Needs::default() };
+        let (mut plan, first) = start(&world, Intent { needs, ..intent(&world, 1, ORDERED) });
+        world.pass(9 * SECOND);
+        world.health.suspect_attempts(first.endpoint, world.now);
+        let second = plan.race(&world.snapshot, &world.health, &first, true, world.now).unwrap();
+        world.pass(30 * SECOND);
+        world.health.suspect_attempts(second.endpoint, world.now);
+        world.set_down(silent, crate::StateReason::NotResponding);
+        let mut check = |world: &World| plan.check(&world.snapshot, &world.health, &second, Progress::Waiting, world.now);
+        assert!(!matches!(check(&world), Check::Abandon(_)), "there is no better place yet");
+
+        world.observe(recovered, AttemptEnd::Success, 1);
+        assert!(matches!(check(&world), Check::Abandon(_)));
+        world.end(&mut plan, &second, AttemptEnd::FirstTokenTimeout);
+        let third = plan.race(&world.snapshot, &world.health, &first, true, world.now).unwrap();
+        assert_eq!(world.name(third.endpoint), recovered);
+    }
+}
