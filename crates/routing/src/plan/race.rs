@@ -270,14 +270,19 @@ impl Plan {
         let is_slow = health.breakers(attempt.endpoint).is_some_and(|breakers| breakers.domain.responds_late(STILL_SLOW, now));
         let is_flex = self.intent.needs.scope.tier == LimitScope::FLEX;
         // The failure rate counts attempts that still wait, and long requests are no evidence against each other.
-        let may_be_work =
-            is_flex || ((self.thinks() || self.intent.needs.buffered) && health.window(attempt.endpoint, now).1 < LEAST_FAILURES);
+        let may_be_work = is_flex || ((self.thinks() || self.intent.needs.buffered) && !self.has_seen_failures(health, attempt, now));
         let with_evidence = (is_failing && !may_be_work && !is_slow).then_some(least);
         let without_head = self.head_overdue_after(watch, settings, health, attempt).map(|after| after.max(least));
         let is_patient = is_flex || (self.thinks() && self.intent.max_silence.is_some_and(|most| most >= 2 * LONG_THOUGHT));
         let long = if self.thinks() { LONG_THOUGHT } else { LONG_RESPONSE };
         let without_reason = (!is_patient).then(|| long.max(self.overdue_after(watch.baseline, settings)));
         [with_evidence, without_head, without_reason, self.last_chance(watch, settings)].into_iter().flatten().min()
+    }
+
+    /// Whether other attempts have done more than wait or pause.
+    fn has_seen_failures(&self, health: &Health, attempt: &AttemptPlan, now: Timestamp) -> bool {
+        health.window(attempt.endpoint, now).1 >= LEAST_FAILURES
+            || health.breakers(attempt.endpoint).is_some_and(|breakers| breakers.domain.lacks_heads(STILL_SLOW, now))
     }
 
     /// Whether other attempts show a fault at the endpoint that the other candidates do not share.

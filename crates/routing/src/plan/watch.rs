@@ -260,6 +260,10 @@ impl Plan {
 
         let without_history = self.last_chance(watch, settings).filter(|_| watch.baseline.is_none()).unwrap_or(Duration::MAX);
         let overdue_after = self.overdue_after(watch.baseline, settings).min(head_overdue_after).min(without_history);
+        // Where there are no canaries, a stream without a head takes their place.
+        if waited >= head_overdue_after && !(settings.sends_canaries() && snapshot.endpoint(attempt.endpoint).takes_canaries()) {
+            breakers.domain.note_overdue_head(now);
+        }
         if waited >= overdue_after {
             let lost_after = if self.intent.needs.buffered || watch.is_kept_alive { LOST_AFTER } else { FIRST_TOKEN_LOST_AFTER };
             let may_think = watch.is_kept_alive || watch.baseline.is_none() || (self.thinks() && watch.heard.is_none());

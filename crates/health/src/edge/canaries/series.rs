@@ -91,7 +91,7 @@ impl Series {
 
     /// `completed` is when the newest attempt or probe began that the endpoint has served.
     pub(super) fn renew(&mut self, completed: Timestamp, now: Timestamp) {
-        // A restarted worker loses its tasks.
+        // A result that never comes must not keep the endpoint silent.
         self.running.retain(|(_, sent)| now.since(*sent) < 2 * PROBE_TIMEOUT);
         if self.unanswered.is_some_and(|since| since <= completed) {
             self.unanswered = self.first_running_after(completed);

@@ -50,6 +50,8 @@ struct State {
     tried: (Timestamp, u32),
     /// When a response last came although it was overdue.
     late_at: Option<Timestamp>,
+    /// When a stream's response head was last overdue at an endpoint without canaries.
+    headless_at: Option<Timestamp>,
     /// The tenant and time of the last failure that was asked about, and when one last followed that of another tenant.
     last_failure: Option<(u64, Timestamp)>,
     several_failed_at: Option<Timestamp>,
@@ -223,6 +225,15 @@ impl SharedBreaker {
     /// Whether an overdue attempt has succeeded `within` this time, so that the next one may too.
     pub(crate) fn responds_late(&self, within: Duration, now: Timestamp) -> bool {
         self.with(now, |state| state.late_at.is_some_and(|at| now.since(at) <= within))
+    }
+
+    pub(crate) fn note_overdue_head(&self, now: Timestamp) {
+        self.with(now, |state| state.headless_at = Some(now));
+    }
+
+    /// Whether a response head was overdue `within` this time. No thinking explains that.
+    pub(crate) fn lacks_heads(&self, within: Duration, now: Timestamp) -> bool {
+        self.with(now, |state| state.headless_at.is_some_and(|at| now.since(at) <= within))
     }
 
     /// When the oldest overdue attempt began that no response has contradicted.

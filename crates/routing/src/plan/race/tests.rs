@@ -333,3 +333,15 @@ fn a_request_that_two_providers_have_lost_goes_to_the_first_that_recovers() {
         assert_eq!(world.name(third.endpoint), recovered);
     }
 }
+
+#[test]
+fn without_canaries_a_stream_that_lacks_its_head_is_the_evidence_for_a_whole_response() {
+    let whole = crate::Needs { buffered: true, ..crate::Needs::default() };
+    for (probe_spend_per_day, is_raced) in [(0.0, true), (0.1, false)] {
+        let world = world(SECOND / 5, Settings { probe_spend_per_day, first_token_timeout_most: 10 * SECOND, ..Settings::default() });
+        let (mut plan, stream) = start(&world, intent(&world, 2, ORDERED));
+        plan.check(&world.snapshot, &world.health, &stream, Progress::Waiting, world.now + 6 * SECOND);
+        world.health.cell(world.index("a")).unwrap().with(|state| state.failing = 20);
+        assert_eq!(is_raced_after(&world, whole, 11), is_raced, "{probe_spend_per_day}");
+    }
+}
