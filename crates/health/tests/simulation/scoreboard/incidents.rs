@@ -146,7 +146,7 @@ fn a_silent_provider_costs_15_seconds_at_first_and_then_nothing_in_any_region() 
 }
 
 #[test]
-fn a_provider_is_shown_as_up_and_has_its_traffic_back_within_a_minute_of_its_repair() {
+fn a_provider_is_shown_as_up_and_no_longer_held_back_within_a_minute_of_its_repair() {
     let until = FAULT + 60.0;
     let providers = || Providers::with_incidents(vec![Incident { fault: Fault::Hangs(100), provider: ALPHA, model: None, until }]);
     let mut rng = Rng::with_seed(1);

@@ -32,7 +32,7 @@ pub(super) struct Tidegate {
     /// What probes meet.
     providers: Providers,
     running: HashMap<usize, Running>,
-    /// When an edge has last shown an endpoint as degraded or down, or has held back some of its traffic.
+    /// When an edge has last shown an endpoint as degraded or down, or has held it back.
     pub(super) last_unwell: Timestamp,
 }
 
