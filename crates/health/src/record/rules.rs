@@ -17,8 +17,8 @@ pub(crate) struct Evidence {
     pub(crate) streak: Option<Streak>,
     /// Clients' attempts that have fallen silent since the last complete one, and when the first did.
     unanswered: (u64, u64),
-    /// Something was served after the last error that was not isolated. So the requests that still fail may be the cause.
-    blames_requests: bool,
+    /// Nothing was served after an error that was not isolated. Otherwise the requests that fail may be the cause.
+    blames_provider: bool,
 }
 
 /// Trouble that no later attempt of a client contradicts.
@@ -144,8 +144,8 @@ impl Evidence {
 
     fn take(&mut self, second: u64, signs: &Signs) {
         let is_served = [Sign::Responded, Sign::Served, Sign::ProbeServed].into_iter().any(|sign| signs.of(sign) > 0);
-        self.blames_requests = (self.blames_requests || is_served) && signs.errors() <= signs.of(Sign::Isolated);
-        let signs = &if self.blames_requests { signs.with_errors_as_suspicions() } else { *signs };
+        self.blames_provider = (self.blames_provider && !is_served) || signs.errors() > signs.of(Sign::Isolated);
+        let signs = &if self.blames_provider { *signs } else { signs.with_errors_as_suspicions() };
         let has = |sign| signs.of(sign) > 0;
         if is_served || has(Sign::Finished) {
             self.up_until = second + LIFETIME;
@@ -282,6 +282,19 @@ const IN_A_BURST: u64 = 5;
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn isolated_errors_are_downtime_only_with_failed_probes_also_if_nothing_was_served_yet() {
+        for (isolated, failed_probes, is_down) in [(5, 0, false), (5, 1, true), (0, 0, true)] {
+            let mut signs = Signs::default();
+            signs.add(Sign::Failed, 5);
+            signs.add(Sign::Isolated, isolated);
+            signs.add(Sign::ProbeFailed, failed_probes);
+            let mut evidence = Evidence::default();
+            let was_down = (100..110).any(|second| evidence.step(second, Some(&signs)).0.state == ObservedState::Down);
+            assert_eq!(was_down, is_down, "{isolated} isolated, {failed_probes} failed probes");
+        }
+    }
 
     #[test]
     fn a_first_token_ends_no_outage_that_probes_have_found() {
