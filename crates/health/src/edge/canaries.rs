@@ -37,6 +37,8 @@ pub struct Canary {
 struct State {
     endpoints: BTreeMap<EndpointId, Series>,
     budget: Budget,
+    /// By failure domain: how long the last served canary took, and when it was sent.
+    last_served: BTreeMap<u64, (Duration, Timestamp)>,
     /// The endpoints and failure domains that are silent for this edge, and when the first of those canaries was sent.
     own: BTreeMap<u64, Timestamp>,
     /// Those that are silent for others.
@@ -75,6 +77,7 @@ impl Canaries {
         let state = &mut *self.0.lock();
         state.budget.refill(routing.snapshot.settings().probe_spend_per_day / f64::from(edges.max(1)), now);
         state.endpoints.retain(|id, series| !series.is_forgotten(now) && routing.health.endpoint_known_as(*id).is_some());
+        state.last_served.retain(|_, (_, sent)| now.since(*sent) <= STANDS_FOR_OTHERS);
         state.hearsay.retain(|_, hearsay| now.since(hearsay.last_heard) <= BELIEVED);
 
         let inbox = routing.health.take_canary_inbox();
@@ -136,6 +139,9 @@ impl Round<'_> {
         }
         self.state.unreported.insert(result.endpoint, (result.sent, result.took));
         if is_canary {
+            self.state
+                .last_served
+                .extend(self.routing.health.domain_of(endpoint).map(|domain| (domain, (series.last_took(), result.sent))));
             let tokens = result.output_tokens.unwrap_or(Health::CANARY_OUTPUT_TOKENS);
             self.state.budget.pay(self.routing.snapshot.endpoint(endpoint).price.completion as f64 * f64::from(tokens));
         }
@@ -152,10 +158,12 @@ impl Round<'_> {
         for (id, series) in &mut self.state.endpoints {
             let Some(endpoint) = health.endpoint_known_as(*id) else { continue };
             let Some(member) = health.domain_member(endpoint) else { continue };
+            if let Some((took, _)) = self.state.last_served.get(&member.domain) {
+                series.assume(*took);
+            }
             series.renew(health.completed_at(id.0), self.now);
-            health.suspect_attempts(endpoint, series.suspects_up_to);
-            let is_repeated = series.is_repeat_due(self.now);
-            if is_repeated {
+            health.suspect_attempts(endpoint, series.suspects_up_to, series.doubts_up_to);
+            if series.is_repeat_due(self.now) {
                 repeats.push((endpoint, series.route));
             }
             let Some(since) = series.silent_since(self.now) else { continue };
@@ -167,7 +175,7 @@ impl Round<'_> {
             silent.insert(member.group);
             if silent.len() >= member.groups {
                 self.state.own.insert(member.domain, known.get(&member.domain).copied().unwrap_or(since));
-            } else if is_repeated || !known.contains_key(&id.0) {
+            } else {
                 to_compare.insert(member.domain, (member.groups, series.route));
             }
         }
@@ -287,6 +295,8 @@ impl Round<'_> {
 
 /// How long the region's word holds when nothing more is heard.
 const BELIEVED: Duration = Duration::from_secs(15);
+/// A provider that queues does so at all of its models. For so long, one canary's time is assumed of those that have served none.
+const STANDS_FOR_OTHERS: Duration = Duration::from_secs(60);
 const SAME_SILENCE: Duration = Duration::from_secs(3);
 /// A healthy provider serves a canary within this time.
 const CHECKED_WITHIN: Duration = Duration::from_secs(2);

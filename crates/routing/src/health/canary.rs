@@ -103,10 +103,11 @@ impl Health {
         }
     }
 
-    /// The attempts at an endpoint that began up to this moment and still wait may be lost.
-    pub fn suspect_attempts(&self, endpoint: EndpointIndex, up_to: Timestamp) {
+    /// The attempts at an endpoint that began `up_to` a moment and still wait may be lost. Weaker evidence, which moves no dear request, says so
+    /// of those up to `doubted`.
+    pub fn suspect_attempts(&self, endpoint: EndpointIndex, up_to: Timestamp, doubted: Timestamp) {
         if let Some(cell) = self.cell(endpoint) {
-            cell.breaker.suspect(up_to);
+            cell.breaker.suspect(up_to, doubted);
         }
     }
 

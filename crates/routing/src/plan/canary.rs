@@ -47,9 +47,27 @@ impl Plan {
     /// Whether this request still stays at an endpoint whose canaries have only just turned silent. A provider that has begun to queue serves them
     /// soon, and a long prompt costs many times as much elsewhere.
     pub(super) fn awaits_late_canary(&self, breakers: &Breakers<'_>, now: Timestamp) -> bool {
-        let is_dear = self.decision.has_cache_to_lose || self.class > 1;
         let silent_since = || breakers.both().into_iter().filter_map(|breaker| breaker.silent_since(now)).min();
-        is_dear && silent_since().is_some_and(|since| now.since(since) < DEAR_AFTER)
+        self.is_dear() && silent_since().is_some_and(|since| now.since(since) < DEAR_AFTER)
+    }
+
+    /// Whether canaries give a reason to race an attempt that has waited since then.
+    pub(super) fn may_be_lost(&self, breakers: &Breakers<'_>, since: Timestamp, now: Timestamp) -> bool {
+        (breakers.endpoint.is_suspect(since) && !self.awaits_late_canary(breakers, now))
+            || (breakers.endpoint.is_doubted(since) && !self.is_dear())
+    }
+
+    /// The fault that has made a second attempt necessary may have hit its provider too, so its canary does not wait.
+    pub(super) fn ask_for_canary_at_once(&self, snapshot: &Snapshot, health: &Health, second: &AttemptPlan) {
+        if self.candidates.len() > 2 {
+            let after = Timestamp(second.started.micros().saturating_sub(CANARY_AFTER.as_micros() as u64));
+            let wanted = CanaryWanted { after, route: self.route_of(snapshot, second), is_unusual: true };
+            health.want_canary(snapshot.endpoint(second.endpoint).id(), wanted);
+        }
+    }
+
+    fn is_dear(&self) -> bool {
+        self.decision.has_cache_to_lose || self.class > 1
     }
 
     /// This plan's probe has ended.

@@ -87,7 +87,7 @@ impl Plan {
         let settings = snapshot.settings();
         let watch = self.running_mut(attempt)?.watch;
         let breakers = health.breakers(attempt.endpoint)?;
-        let is_suspect = breakers.endpoint.is_suspect(watch.since) && !self.awaits_late_canary(&breakers, now);
+        let is_suspect = self.may_be_lost(&breakers, watch.since, now);
         let is_down = watch.has_met_hang || is_suspect || self.races.has_been_down(now);
         let cheap_after = self.cheap_race_after(&watch, snapshot, attempt);
         if !self.may_race(settings) || now < self.races.not_before || !(watch.is_overdue || is_down || cheap_after.is_some()) {
@@ -127,6 +127,9 @@ impl Plan {
         };
         if !is_free {
             budget.withdraw(settings, now);
+        }
+        if is_suspect {
+            self.ask_for_canary_at_once(snapshot, health, &second);
         }
         self.races = Races { count: self.races.count + 1, not_before: now + AGAIN_AFTER, ..self.races };
         Some(second)

@@ -21,6 +21,8 @@ pub(super) struct Series {
     pub(super) suspects_up_to: Timestamp,
     /// The same before the present silence.
     suspects_before: Timestamp,
+    /// Those up to this moment began before a canary that is long overdue, although a later one was served.
+    pub(super) doubts_up_to: Timestamp,
     /// When the newest was sent that was served: at this edge, and at any of the region.
     served: Timestamp,
     served_in_region: Timestamp,
@@ -84,9 +86,18 @@ impl Series {
 
     pub(super) fn served_elsewhere(&mut self, sent: Timestamp, took: Duration) {
         self.served_in_region = self.served_in_region.max(sent);
+        self.assume(took);
+    }
+
+    /// Takes another edge's or another model's time for the usual one, until a canary is served here.
+    pub(super) fn assume(&mut self, took: Duration) {
         if self.served == Timestamp::default() {
             self.recent[0] = took;
         }
+    }
+
+    pub(super) fn last_took(&self) -> Duration {
+        self.recent[0]
     }
 
     /// `completed` is when the newest attempt or probe began that the endpoint has served.
@@ -100,6 +111,9 @@ impl Series {
             self.unanswered = None;
         }
 
+        let is_overdue = |sent: &Timestamp| *sent < completed && now.since(*sent) + TIMER_SLACK >= self.timeout() + OVERTAKEN_GRACE;
+        let overdue = self.running.iter().map(|(_, sent)| *sent).rfind(is_overdue);
+        self.doubts_up_to = overdue.map_or_else(Timestamp::default, |sent| sent + LEAST_TIMEOUT);
         if self.silent_since(now).is_some() {
             self.suspects_up_to = now;
         } else {
@@ -173,6 +187,8 @@ impl Series {
 }
 
 const LEAST_TIMEOUT: Duration = Duration::from_secs(5);
+/// A canary that a later one has overtaken is more often slow than lost, and gets this much longer.
+const OVERTAKEN_GRACE: Duration = Duration::from_secs(4);
 /// A timer that fires a moment early must not cost a whole round.
 const TIMER_SLACK: Duration = Duration::from_millis(100);
 /// A connection that fails after this long was not refused: its packets have vanished.

@@ -167,7 +167,7 @@ fn two_more_silent_models_stand_for_the_whole_provider() {
 #[test]
 fn models_that_the_account_lacks_give_way_to_others() {
     let mut edge = Edge::new(|model, _| if model >= 3 { (AttemptEnd::ModelNotFound, 0.5) } else { (AttemptEnd::Success, NEVER) });
-    assert!(!edge.wait().run_until(20.0).goes_to_a(4));
+    assert!(!edge.wait().run_until(15.0).goes_to_a(4));
 }
 
 #[test]
@@ -189,9 +189,12 @@ fn one_slow_canary_moves_nothing_but_a_lost_one_starts_a_race() {
     assert!(edge.wait().run_until(10.0).goes_to_a(0));
     assert!(edge.run_until(60.0).raced_at.is_empty());
 
-    let mut edge = Edge::new(|_, second| (AttemptEnd::Success, if second < 5.0 { NEVER } else { 1.0 }));
-    assert!(edge.wait().run_until(10.0).goes_to_a(0));
-    assert_eq!(edge.run_until(60.0).raced_at, [24.0]);
+    for (prompt_tokens, raced_at) in [(5_000, 13.0), (300_000, 24.0)] {
+        let mut edge = Edge::new(|_, second| (AttemptEnd::Success, if second < 5.0 { NEVER } else { 1.0 }));
+        edge.waiting.push(edge.request(0, Needs { prompt_tokens, ..whole() }));
+        assert!(edge.run_until(10.0).goes_to_a(0));
+        assert_eq!(edge.run_until(60.0).raced_at, [raced_at]);
+    }
 }
 
 #[test]
@@ -200,6 +203,16 @@ fn a_provider_that_queues_gets_more_time_after_its_first_canary() {
     assert_eq!(edge.wait().run_until(30.0).raced_at, [9.0]);
     assert_eq!(edge.wait().run_until(300.0).raced_at, [9.0], "the second request is left alone");
     assert!(edge.goes_to_a(0));
+}
+
+#[test]
+fn the_queue_of_one_model_gives_the_others_more_time_for_a_minute() {
+    for (second, raced_at) in [(30.0, &[9.0][..]), (120.0, &[9.0, 129.0])] {
+        let mut edge = Edge::new(|_, _| (AttemptEnd::Success, 6.0));
+        edge.wait().run_until(second);
+        edge.waiting.push(edge.request(1, whole()));
+        assert_eq!(edge.run_until(second + 30.0).raced_at, raced_at);
+    }
 }
 
 #[test]

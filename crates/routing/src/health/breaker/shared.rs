@@ -31,6 +31,7 @@ pub(crate) struct SharedBreaker {
     probed: AtomicU64,
     /// See [`Health::suspect_attempts`](crate::Health::suspect_attempts).
     suspected: AtomicU64,
+    doubted: AtomicU64,
     /// The tenant of a recent response, when that came, and when one last came for the tenant before it.
     tenant: [AtomicU64; 3],
     state: Mutex<Option<Box<State>>>,
@@ -110,8 +111,13 @@ impl SharedBreaker {
         self.probed.fetch_max(started.micros(), Relaxed);
     }
 
-    pub(crate) fn suspect(&self, up_to: Timestamp) {
+    pub(crate) fn suspect(&self, up_to: Timestamp, doubted: Timestamp) {
         self.suspected.store(up_to.micros(), Relaxed);
+        self.doubted.store(doubted.micros(), Relaxed);
+    }
+
+    pub(crate) fn is_doubted(&self, since: Timestamp) -> bool {
+        since.micros() <= self.doubted.load(Relaxed)
     }
 
     /// Whether an attempt that has waited since then may be lost.

@@ -260,14 +260,14 @@ fn a_second_attempt_that_may_be_lost_too_makes_room_for_a_third_endpoint() {
     for (endpoints, makes_room) in [(&["a", "b", "c"][..], true), (&["a", "b"], false)] {
         let world = World::new(endpoints.iter().map(|name| endpoint(name, 1_000)).collect());
         let (mut plan, first) = start(&world, intent(&world, 1, r#"{"order":["a","b"]}"#));
-        world.health.suspect_attempts(first.endpoint, world.now);
+        world.health.suspect_attempts(first.endpoint, world.now, Timestamp::default());
         let raced_at = world.now + 9 * SECOND;
         let second = plan.race(&world.snapshot, &world.health, &first, true, raced_at).unwrap();
 
         let now = raced_at + 9 * SECOND;
         let mut is_abandoned = || matches!(plan.check(&world.snapshot, &world.health, &second, Progress::Waiting, now), Check::Abandon(_));
         assert!(!is_abandoned(), "it may only think");
-        world.health.suspect_attempts(second.endpoint, now);
+        world.health.suspect_attempts(second.endpoint, now, Timestamp::default());
         assert_eq!(is_abandoned(), makes_room);
         if makes_room {
             plan.ended(&world.snapshot, &world.health, &second, &crate::testing::outcome(AttemptEnd::FirstTokenTimeout), now);
@@ -278,13 +278,25 @@ fn a_second_attempt_that_may_be_lost_too_makes_room_for_a_third_endpoint() {
 }
 
 #[test]
+fn a_second_attempt_gets_its_canary_at_once_if_a_third_endpoint_could_replace_it() {
+    for (endpoints, gets_canary) in [(&["a", "b", "c"][..], true), (&["a", "b"], false)] {
+        let world = World::new(endpoints.iter().map(|name| endpoint(name, 1_000)).collect());
+        let (mut plan, first) = start(&world, intent(&world, 1, r#"{"order":["a","b"]}"#));
+        world.health.suspect_attempts(first.endpoint, world.now, Timestamp::default());
+        let second = plan.race(&world.snapshot, &world.health, &first, true, world.now + 9 * SECOND).unwrap();
+        let wanted = world.health.take_canary_inbox().wanted;
+        assert_eq!(wanted.contains_key(&world.snapshot.endpoint(second.endpoint).id()), gets_canary);
+    }
+}
+
+#[test]
 fn an_attempt_is_cut_off_only_if_the_checks_fail_and_its_canary_is_silent() {
     for (is_unreachable, is_suspect) in [(true, true), (true, false), (false, true)] {
         let world = with_early_heads();
         let (mut plan, attempt) = start(&world, intent(&world, 1, ORDERED));
         world.health.set_unreachable(attempt.endpoint, is_unreachable);
         if is_suspect {
-            world.health.suspect_attempts(attempt.endpoint, world.now);
+            world.health.suspect_attempts(attempt.endpoint, world.now, Timestamp::default());
         }
         let check = plan.check(&world.snapshot, &world.health, &attempt, Progress::Waiting, world.now + 9 * SECOND);
         assert_eq!(check == Check::Abandon(crate::Abandoned::Unreachable), is_unreachable && is_suspect);
@@ -304,7 +316,7 @@ fn an_operator_sees_a_wait_that_is_far_beyond_its_time_or_suspect() {
             plan.heard(&attempt, now);
         }
         if is_suspect {
-            world.health.suspect_attempts(attempt.endpoint, world.now);
+            world.health.suspect_attempts(attempt.endpoint, world.now, Timestamp::default());
         }
         plan.check(&world.snapshot, &world.health, &attempt, Progress::Waiting, now);
         assert_eq!(plan.long_wait(&world.health, &attempt, Progress::Waiting, now).is_some(), is_shown, "{seconds} {pings} {is_suspect}");
@@ -318,10 +330,10 @@ fn a_request_that_two_providers_have_lost_goes_to_the_first_that_recovers() {
         let needs = crate::Needs { buffered: true, ..crate::Needs::default() };
         let (mut plan, first) = start(&world, Intent { needs, ..intent(&world, 1, ORDERED) });
         world.pass(9 * SECOND);
-        world.health.suspect_attempts(first.endpoint, world.now);
+        world.health.suspect_attempts(first.endpoint, world.now, Timestamp::default());
         let second = plan.race(&world.snapshot, &world.health, &first, true, world.now).unwrap();
         world.pass(30 * SECOND);
-        world.health.suspect_attempts(second.endpoint, world.now);
+        world.health.suspect_attempts(second.endpoint, world.now, Timestamp::default());
         world.set_down(silent, crate::StateReason::NotResponding);
         let mut check = |world: &World| plan.check(&world.snapshot, &world.health, &second, Progress::Waiting, world.now);
         assert!(!matches!(check(&world), Check::Abandon(_)), "there is no better place yet");
