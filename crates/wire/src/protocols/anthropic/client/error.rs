@@ -3,6 +3,7 @@
 use bytes::BytesMut;
 use tidegate_json::Json;
 
+use super::request::THREAD;
 use crate::model::error::ErrorBody;
 
 /// The whole response, or the data of the event that ends a stream.
@@ -12,6 +13,10 @@ pub(crate) fn error(body: &ErrorBody<'_>) -> Vec<u8> {
     error.string_at("type", kind(body.code));
     error.string_at("message", &body.message_with("prompt is too long", "prompt is too long"));
     error.optional_string_at("param", body.param);
+    if body.param == Some(THREAD) {
+        // The SDKs then send whole conversations.
+        error.raw_at("details", br#"{"error_code":"thread_unsupported_request"}"#);
+    }
     body.write_details(&mut error);
     out.push(b'}');
     body.write_siblings(&mut Json::continuing(&mut out));

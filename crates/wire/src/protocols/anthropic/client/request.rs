@@ -176,6 +176,22 @@ impl<'a> Writer<'_, 'a> {
                 self.lost.paid().region = Some(word(value)).filter(|region| region != "global");
                 self.lost.need(name, "only Anthropic's own API supports this field. For other providers, use `provider.data_region`")
             }
+            THREAD => {
+                let message = "this gateway keeps no message threads. Leave `thread` out, and send the whole conversation";
+                return Err(RequestError::invalid(name, message));
+            }
+            "compaction" => {
+                self.lost.paid().compacts = true;
+                self.lost.need(name, "only Anthropic's own API compacts a conversation on request");
+            }
+            "resumption" if checked.pick(["token"])[0].text().is_some() => {
+                self.lost.need(name, "only Anthropic's own API continues a turn from a token");
+            }
+            "billing_policy" if checked.pick(["bill_to"])[0].text().is_some_and(|payer| payer != "self") => {
+                self.lost.need(name, "only Anthropic's own API bills a user profile");
+            }
+            "billing_policy" => {}
+            _ if let Some(field) = OPTIONAL.into_iter().find(|field| *field == name) => self.lost.note(field),
             "container" => self.lost.need(name, "only Anthropic's own API has containers"),
             "mcp_servers" if value != "[]" => self.lost.need(name, "only Anthropic's own API connects to MCP servers by itself"),
             "mcp_servers" => {}
@@ -266,5 +282,9 @@ fn word(json: &str) -> String {
     JsonStr::of(json).map_or(json.into(), JsonStr::decode).chars().take(64).collect()
 }
 
+/// A thread lives in one account of one vendor, where no failover, guardrail or budget could follow it.
+pub(super) const THREAD: &str = "thread";
+/// Without these, other providers give the same response.
+const OPTIONAL: [&str; 5] = ["resumption", "server_timeout_minutes", "diagnostics", "fallback_credit_token", "user_profile_id"];
 /// Most stop sequences that chat completions accept.
 const MOST_STOPS: usize = 4;

@@ -111,6 +111,7 @@ impl<'a> Writer<'_, 'a> {
                 own,
                 "only Google's own API supports cached content. Send the whole prompt; other providers may cache its prefix automatically",
             ),
+            "modelArmorConfig" => self.lost.need(own, "only Vertex AI screens a request with Model Armor"),
             "continuationToken" => self.lost.need(own, "only Google's own API supports continuation tokens"),
             "serviceTier" => match string(value, &At::Top(own))?.decode().to_ascii_lowercase().trim_start_matches("service_tier_") {
                 "unspecified" => {}

@@ -98,6 +98,10 @@ impl<'a> Writer<'_, 'a> {
             "previous_response_id" | "conversation" | "prompt" => return Err(stateless(name)),
             "truncation" if value != "\"disabled\"" => self.lost.note("truncation"),
             "context_management" => self.lost.note("context_management"),
+            "storage_routing" => self.lost.need(name, "only OpenAI's own API routes data to your storage"),
+            "access_programs" => self.lost.note("access_programs"),
+            "background_options" => self.lost.note("background_options"),
+            "image" => self.lost.note("image"),
             "debug" => return Err(RequestError::invalid(name, "`debug` works with POST /v1/chat/completions only")),
             // These fields ask for what happens anyway, or do not change the response. `store: true` is reported when the request is encoded.
             "store" | "background" | "truncation" | "stream_options" | "client_metadata" => {}
