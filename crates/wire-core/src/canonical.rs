@@ -141,6 +141,15 @@ pub struct ImageConfig<'a> {
 }
 
 impl<'a> Request<'a> {
+    /// Parses a chat request, without the earlier reasoning that `target` cannot read.
+    pub fn parse_for(call: &'a RequestFacts, target: &crate::target::Target<'_>) -> Result<Request<'a>, RequestError> {
+        let mut request = Self::parse(call)?;
+        if !target.reads_sealed_reasoning() {
+            request.messages.iter_mut().for_each(|message| message.reasoning_details = None);
+        }
+        Ok(request)
+    }
+
     /// Parses a chat request, or only the settings of a request that was not translated.
     pub fn parse(call: &'a RequestFacts) -> Result<Request<'a>, RequestError> {
         let mut request: Request<'a> = call.outlined().checked().read().map_err(|error| {

@@ -35,6 +35,11 @@ pub struct Target<'a> {
 }
 
 impl Target<'_> {
+    /// False once a provider has rejected the conversation's signed or encrypted reasoning as another account's.
+    pub fn reads_sealed_reasoning(&self) -> bool {
+        (self.supports)("reasoning_details")
+    }
+
     /// The limit to send instead of `asked`, if that is too high.
     pub fn lowered(&self, asked: Option<u32>) -> Option<u32> {
         self.max_output.filter(|most| asked.is_some_and(|asked| asked > *most))

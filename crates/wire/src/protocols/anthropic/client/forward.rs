@@ -70,6 +70,7 @@ pub(crate) fn encode(
     let quirks = target.quirks;
     let lowered = target.lowered(call.max_output());
     let needs_repair = history.may_have_foreign_signature
+        || !target.reads_sealed_reasoning()
         || (history.may_have_foreign_blocks && quirks.strict_history)
         || (history.may_have_system_message && !quirks.late_system);
     let mut removed: SmallVec<bool, 32> = SmallVec::with_capacity(source.fields.len());
@@ -107,7 +108,7 @@ pub(crate) fn encode(
                 }
             }
             "messages" if needs_repair => {
-                let repaired = history::repair(body, json_field.value, quirks, &mut edits);
+                let repaired = history::repair(body, json_field.value, target, &mut edits);
                 match repaired.map_err(|error| RequestError::invalid("messages", error.to_string()))? {
                     LateSystem::Unchanged => {}
                     LateSystem::AsUser => changed.push(Change { field: "messages", instead: SYSTEM_AS_USER }),

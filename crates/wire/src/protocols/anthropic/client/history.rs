@@ -13,6 +13,7 @@ use crate::model::{
     call_ids::CallNames,
     quirks::Quirks,
     seal,
+    target::Target,
 };
 
 /// What was done with the system messages between turns.
@@ -26,8 +27,10 @@ pub(super) enum LateSystem {
 }
 
 /// Edits the list of messages at `messages`.
-pub(super) fn repair(body: &Body, messages: Span, quirks: &Quirks, edits: &mut Edits) -> Result<LateSystem, ScanError> {
-    let mut repair = Repair { body, quirks, edits, calls: CallNames::default(), late_system: LateSystem::Unchanged };
+pub(super) fn repair(body: &Body, messages: Span, target: &Target<'_>, edits: &mut Edits) -> Result<LateSystem, ScanError> {
+    let keeps_signed = target.reads_sealed_reasoning();
+    let mut repair =
+        Repair { body, quirks: target.quirks, keeps_signed, edits, calls: CallNames::default(), late_system: LateSystem::Unchanged };
     repair.retain(messages, Repair::message)?;
     Ok(repair.late_system)
 }
@@ -35,6 +38,7 @@ pub(super) fn repair(body: &Body, messages: Span, quirks: &Quirks, edits: &mut E
 struct Repair<'a> {
     body: &'a Body,
     quirks: &'a Quirks,
+    keeps_signed: bool,
     edits: &'a mut Edits,
     calls: CallNames,
     late_system: LateSystem,
@@ -91,7 +95,7 @@ impl<'a> Repair<'a> {
         let is_strict = self.quirks.strict_history;
         Ok(match self.string(&block, "type").map(|(_, kind)| kind.inner()) {
             Some("thinking" | "redacted_thinking") => match self.string(&block, "signature").or_else(|| self.string(&block, "data")) {
-                Some((_, signature)) if !signature.is_empty() => !seal::is_marked(signature.inner()),
+                Some((_, signature)) if !signature.is_empty() => self.keeps_signed && !seal::is_marked(signature.inner()),
                 // Copies of this API sign nothing, and need their thinking back.
                 _ => !is_strict,
             },

@@ -36,7 +36,7 @@ const BETA_HEADER: HeaderName = HeaderName::from_static("anthropic-beta");
 
 /// Translates the client's request.
 pub(crate) fn encode(call: &ChatCall, target: &Target<'_>) -> Result<UpstreamRequest, RequestError> {
-    let mut request = Request::parse(call)?;
+    let mut request = Request::parse_for(call, target)?;
     if target.quirks.cache_breakpoints && call.needs_cache_breakpoints() {
         breakpoints::add(&mut request);
     }

@@ -62,8 +62,8 @@ pub(crate) fn encode(call: &RequestFacts, source: &Source, history: History, tar
         removed.push(!is_kept);
         let unread = |error: ScanError| RequestError::invalid(&*name, error.to_string());
         match &*camel(name.as_ref().into()) {
-            "contents" if is_kept && super::history::may_be_rejected(history, target.quirks) => {
-                history::fit(writer.body, field, target.quirks, &mut writer.edits).map_err(unread)?;
+            "contents" if is_kept && super::history::may_be_rejected(history, target) => {
+                history::fit(writer.body, field, target, &mut writer.edits).map_err(unread)?;
             }
             "generationConfig" if field.kind == Kind::Object => writer.config(field.value).map_err(unread)??,
             _ => {}

@@ -16,24 +16,29 @@ use crate::{
     model::{
         call::{Body, JsonField},
         context::History,
-        quirks::{CallIds, Quirks},
+        quirks::CallIds,
+        target::Target,
     },
     protocols::gemini::provider::FOREIGN_CALL,
 };
 
 /// Whether [`fit`] may have something to change.
-pub(super) fn may_be_rejected(history: History, quirks: &Quirks) -> bool {
-    history.has_foreign_seal || (history.has_unsigned_call && quirks.signs_calls) || (history.has_call && quirks.call_ids == CallIds::None)
+pub(super) fn may_be_rejected(history: History, target: &Target<'_>) -> bool {
+    let quirks = target.quirks;
+    history.has_foreign_seal
+        || !target.reads_sealed_reasoning()
+        || (history.has_unsigned_call && quirks.signs_calls)
+        || (history.has_call && quirks.call_ids == CallIds::None)
 }
 
 /// Changes `contents`, a field of `body`, so that Google accepts it.
-pub(super) fn fit(body: &Body, contents: &JsonField, quirks: &Quirks, edits: &mut Edits) -> Result<(), ScanError> {
+pub(super) fn fit(body: &Body, contents: &JsonField, target: &Target<'_>, edits: &mut Edits) -> Result<(), ScanError> {
     let found = starts(body, contents)?.into_iter().map(|at| Content::read(body, at)).collect::<Result<Vec<_>, _>>()?;
 
     let mut kept: Vec<Cow<'_, [u8]>> = Vec::with_capacity(found.len());
     let mut is_changed = false;
     for content in &found {
-        let fitted = content.fitted(body, quirks)?;
+        let fitted = content.fitted(body, target)?;
         is_changed |= !matches!(fitted, Some(Cow::Borrowed(_)));
         kept.extend(fitted);
     }
@@ -78,14 +83,14 @@ impl Content {
     }
 
     /// The content in the form that Google accepts; `None` if nothing of it is left.
-    fn fitted<'a>(&self, body: &'a Body, quirks: &Quirks) -> Result<Option<Cow<'a, [u8]>>, ScanError> {
+    fn fitted<'a>(&self, body: &'a Body, target: &Target<'_>) -> Result<Option<Cow<'a, [u8]>>, ScanError> {
         let mut parts: Vec<Cow<'_, [u8]>> = Vec::with_capacity(self.parts.len());
         // Of several parallel calls, only the first has a signature. Google checks only the current turn, but earlier ones must not change, or
         // the prompt cache would be lost.
-        let mut signs = quirks.signs_calls && self.of_model;
+        let mut signs = target.quirks.signs_calls && self.of_model;
         let mut is_changed = false;
         for &at in &self.parts {
-            let fitted = fitted_part(body, at, quirks, &mut signs)?;
+            let fitted = fitted_part(body, at, target, &mut signs)?;
             is_changed |= !matches!(fitted, Some(Cow::Borrowed(_)));
             parts.extend(fitted);
         }
@@ -109,7 +114,7 @@ impl Content {
 }
 
 /// `signs` says whether the next call needs a signature.
-fn fitted_part<'a>(body: &'a Body, at: usize, quirks: &Quirks, signs: &mut bool) -> Result<Option<Cow<'a, [u8]>>, ScanError> {
+fn fitted_part<'a>(body: &'a Body, at: usize, target: &Target<'_>, signs: &mut bool) -> Result<Option<Cow<'a, [u8]>>, ScanError> {
     let mut kept = SmallVec::<_, 4>::new();
     let mut is_changed = false;
     let mut says = false;
@@ -119,7 +124,7 @@ fn fitted_part<'a>(body: &'a Body, at: usize, quirks: &Quirks, signs: &mut bool)
         let key = field.key.outer().of(body);
         let value = field.value.of(body);
         match &*camel(field.key.decode(body)) {
-            "thoughtSignature" if signature::is_marked(field.value.text(body)) => {
+            "thoughtSignature" if signature::is_marked(field.value.text(body)) || !target.reads_sealed_reasoning() => {
                 is_changed = true;
                 continue;
             }
@@ -130,7 +135,7 @@ fn fitted_part<'a>(body: &'a Body, at: usize, quirks: &Quirks, signs: &mut bool)
                 says = true;
                 is_call = name == "functionCall";
                 let ids = body.fields(field.value.start)?;
-                if quirks.call_ids == CallIds::None && ids.iter().any(|field| field.key.is(body, "id")) {
+                if target.quirks.call_ids == CallIds::None && ids.iter().any(|field| field.key.is(body, "id")) {
                     is_changed = true;
                     let mut without = b"{".to_vec();
                     let mut inner = Json::new(&mut without);

@@ -20,7 +20,7 @@ use crate::model::{
 
 /// Translates the client's request.
 pub(crate) fn encode(call: &ChatCall, target: &Target<'_>) -> Result<UpstreamRequest, RequestError> {
-    let request = Request::parse(call)?;
+    let request = Request::parse_for(call, target)?;
     let mut body = call.outlined().room_for_translation();
     let mut encoder = Encoder::new(&request, target)?;
     encoder.write(&mut Json::new(&mut body))?;

@@ -219,7 +219,7 @@ impl Writer<'_> {
     /// Removes the reasoning items that the vendor could not read: those of other vendors, and those without a seal.
     fn input(&mut self, span: Span) -> Result<(), ScanError> {
         let body = &self.source.body;
-        let reads = self.able && (self.target.supports)("reasoning_details");
+        let reads = self.able && self.target.reads_sealed_reasoning();
         let may_remove = if reads { self.history.may_have_unreadable_reasoning } else { self.history.may_have_reasoning };
         if !may_remove || memchr::memmem::find(span.of(body), b"\"reasoning\"").is_none() {
             return Ok(());

@@ -59,7 +59,7 @@ impl<'a> Encoder<'_, 'a> {
         json.open_object();
         json.string_at("model", self.target.model);
         json.array_at("input");
-        let sealed = if !self.parameters.supports("reasoning_details") {
+        let sealed = if !self.target.reads_sealed_reasoning() {
             Sealed::LeftOut
         } else if self.target.quirks.reads_plain_reasoning() {
             Sealed::WithPlain
