@@ -182,7 +182,9 @@ impl AttemptEnd {
             | AttemptEnd::KeyLeaked
             | AttemptEnd::WrongRegion
             | AttemptEnd::Forbidden
-            | AttemptEnd::TooLargeForAccount => NextStep::OtherCredential,
+            | AttemptEnd::TooLargeForAccount
+            // A file or a container exists only in the account that has made it.
+            | AttemptEnd::Rejected(404) => NextStep::OtherCredential,
             AttemptEnd::Rejected(_) => NextStep::SecondOpinion,
             AttemptEnd::OverLimit => NextStep::OtherProvider,
             AttemptEnd::Success | AttemptEnd::Cut | AttemptEnd::IdleTimeout | AttemptEnd::Cancelled => NextStep::Stop,

@@ -72,6 +72,7 @@ impl Failure {
             | FailureKind::PayloadTooLarge
             | FailureKind::Unprocessable
             | FailureKind::ModelNotFound
+            | FailureKind::NotFound
             | FailureKind::Forbidden
             | FailureKind::RateLimited => &self.message,
             FailureKind::CreditExhausted

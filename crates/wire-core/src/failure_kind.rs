@@ -26,6 +26,8 @@ pub enum FailureKind {
     Forbidden,
     /// The provider does not serve this model.
     ModelNotFound,
+    /// The account has no file, container or other object that the request names. Another account may.
+    NotFound,
     /// The prompt is longer than the model's context.
     ContextLength,
     /// The provider's content policy rejected.
@@ -82,6 +84,7 @@ impl FailureKind {
             Self::TooLargeForAccount => "too_large_for_account",
             Self::Forbidden => "forbidden",
             Self::ModelNotFound => "model_not_found",
+            Self::NotFound => "not_found",
             Self::ContextLength => "context_length",
             Self::ContentPolicy => "content_policy",
             Self::InvalidRequest => "invalid_request",
@@ -102,7 +105,7 @@ impl FailureKind {
         match self {
             Self::RateLimited => ErrorType::RateLimitExceeded,
             Self::Forbidden => ErrorType::PermissionDenied,
-            Self::ModelNotFound => ErrorType::NotFound,
+            Self::ModelNotFound | Self::NotFound => ErrorType::NotFound,
             Self::ContextLength => ErrorType::ContextLengthExceeded,
             Self::ContentPolicy => ErrorType::ContentPolicyViolation,
             Self::InvalidRequest | Self::ForeignReasoning => ErrorType::InvalidRequest,

@@ -247,10 +247,14 @@ impl FailedAttempts {
     }
 
     /// If a provider of the last model refused the request itself, the client learns that, unless the model's author has only failed in passing.
+    /// Any account that has failed in passing may have what the others did not find.
     fn decisive<'a>(&'a self, last: &'a Tried) -> &'a Tried {
         let rejected = self.tried.iter().find(|tried| tried.model == last.model && tried.rejected_as().is_some());
         let of_author = self.tried.iter().rfind(|tried| tried.model == last.model && tried.is_of_author);
-        let passing = of_author.filter(|tried| tried.end.is_transient());
+        let passing = match rejected.map(|tried| tried.end) {
+            Some(AttemptEnd::Rejected(404)) => self.tried.iter().rfind(|tried| tried.end.is_transient()),
+            _ => of_author.filter(|tried| tried.end.is_transient()),
+        };
         rejected.filter(|_| !self.is_final).map_or(last, |rejected| passing.unwrap_or(rejected))
     }
 

@@ -84,6 +84,7 @@ pub(crate) fn end_of(failure: &Failure) -> AttemptEnd {
         FailureKind::TooLargeForAccount => AttemptEnd::TooLargeForAccount,
         FailureKind::Forbidden => AttemptEnd::Forbidden,
         FailureKind::ModelNotFound => AttemptEnd::ModelNotFound,
+        FailureKind::NotFound => AttemptEnd::Rejected(404),
         FailureKind::ContextLength => AttemptEnd::Rejected(400),
         // Xiaomi's is 421, which clients send again.
         FailureKind::ContentPolicy => AttemptEnd::Rejected(failure.status.filter(|status| matches!(status, 403 | 451)).unwrap_or(400)),

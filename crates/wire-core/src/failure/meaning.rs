@@ -145,7 +145,6 @@ const RULES: &[Rule] = &[
             "invalid_model",
             "model_not_available",
             "deploymentnotfound",
-            "not_found_error",
             "model_not_exist",
             "model_decommissioned",
         ],
@@ -265,7 +264,9 @@ pub(super) fn of(status: Option<u16>, codes: &[String], message: &str) -> Meanin
         return Meaning { kind: FailureKind::ContentPolicy, error_type: None, reason: None };
     }
     let by_rule = RULES.iter().find(|rule| rule.applies(status, codes, message));
-    let by_status = status.map(by_status);
+    // An error inside a stream has no status.
+    let status = status.or_else(|| codes.iter().any(|code| code == "not_found_error").then_some(404));
+    let by_status = status.map(|status| by_status(status, message));
     match (by_rule, by_status) {
         (Some(rule), Some(status)) if rule.is_vague() && status.is_telling() => status,
         (Some(rule), _) => Meaning { kind: rule.kind, error_type: rule.error_type, reason: None },
@@ -289,11 +290,22 @@ impl Rule {
     }
 }
 
-fn by_status(status: u16) -> Meaning {
+/// Whether a 404 is about something that the client has named, and not about the model or the URL. The first noun that tells decides.
+fn is_about_object(message: &str) -> bool {
+    const OURS: [&str; 9] = ["model", "deployment", "endpoint", "url", "route", "path", "post", "backend", "application"];
+    const THE_CLIENTS: [&str; 6] = ["file", "container", "store", "skill", "item", "thread"];
+    let words = message.trim_matches(|c: char| !c.is_alphabetic());
+    let is_bare = ["", "not found", "page not found", "resource not found"].contains(&words);
+    let mut singulars = message.split(|c: char| !c.is_alphabetic()).map(|word| word.strip_suffix('s').unwrap_or(word));
+    singulars.find(|word| OURS.contains(word) || THE_CLIENTS.contains(word)).map_or(!is_bare, |noun| THE_CLIENTS.contains(&noun))
+}
+
+fn by_status(status: u16, message: &str) -> Meaning {
     let kind = match status {
         401 => FailureKind::Unauthorized,
         402 => FailureKind::CreditExhausted,
         403 => FailureKind::Forbidden,
+        404 if is_about_object(message) => FailureKind::NotFound,
         // The gateway chooses the method, the route and the protocol, so these mean a wrong URL or proxy.
         404 | 405 | 407 | 410 | 421 | 426 => FailureKind::ModelNotFound,
         408 | 504 | 522 | 524 => FailureKind::Timeout,

@@ -24,7 +24,7 @@ use crate::worker::Worker;
 pub(super) fn may_help(failure: &Failure) -> bool {
     matches!(
         failure.kind,
-        FailureKind::ForeignReasoning | FailureKind::ContextLength | FailureKind::InvalidRequest | FailureKind::ModelNotFound
+        FailureKind::ForeignReasoning | FailureKind::ContextLength | FailureKind::InvalidRequest | FailureKind::ModelNotFound | FailureKind::NotFound
     )
 }
 
