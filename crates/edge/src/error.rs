@@ -81,6 +81,8 @@ pub(crate) enum EdgeError {
     },
     ModelNotAllowed {
         model: String,
+        /// Some that the key may use.
+        allowed: Vec<String>,
     },
     /// The model does something else than what is asked of it.
     OtherTask {
@@ -245,7 +247,13 @@ impl EdgeError {
                     .available("free_variant_ended", vec![model.clone()])
                     .adjust(|availability| availability.fallback_models.push(paid.clone()))
             }
-            Self::ModelNotAllowed { model } => Fault::of(ErrorType::PermissionDenied, format!("This API key may not use `{model}`.")),
+            Self::ModelNotAllowed { model, allowed } => {
+                let way_out = match allowed.as_slice() {
+                    [] => "Ask its administrator.".to_owned(),
+                    _ => format!("It may use {}. GET /v1/models lists all of its models.", listed(allowed)),
+                };
+                Fault::of(ErrorType::PermissionDenied, format!("This API key may not use `{model}`. {way_out}"))
+            }
             Self::OtherTask { model, task } => {
                 let (does, way_out) = match task {
                     Task::Converse => ("is a chat model", "Use POST /v1/chat/completions."),

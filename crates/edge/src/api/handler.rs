@@ -4,6 +4,7 @@
 
 mod account;
 mod adapted;
+mod agents;
 mod catalog;
 mod detect_api;
 mod endpoints;
@@ -175,8 +176,12 @@ pub(crate) async fn handle(worker: &Arc<Worker>, connection: &ConnectionInfo, mu
     let mut id = Arc::clone(&arrived.id);
     let stamp = arrived.stamp();
     let from_a_page = request.head.fields.get("origin").is_some();
+    let from_an_agent = agents::is_agent(&request.head.fields);
     let mut reply =
         respond(worker, connection, arrived, &mut id, request).await.unwrap_or_else(|error| rejection(shared, called, &error, &id, stamp));
+    if from_an_agent {
+        agents::make_final(&mut reply);
+    }
     // Not where clients need no key: there, any web page that somebody visits could read responses.
     if from_a_page && !shared.state.load().config.defaults.anonymous {
         reply.headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, HeaderValue::from_static("*"));

@@ -1,8 +1,9 @@
-//! Errors and suggestions for the names of models that are unknown.
+//! Errors and suggestions for the names of models that are unknown or not allowed.
 
 use tidegate_routing::{Constraint, ModelIndex, NoRoute, NoRouteCode};
-use tidegate_wire::ErrorType;
+use tidegate_wire::{ErrorType, Task};
 
+use crate::active_config::auth::Restrictions;
 pub(crate) use crate::active_config::known_names::ModelName;
 use crate::active_config::state::RoutingState;
 use crate::error::EdgeError;
@@ -20,6 +21,18 @@ pub(crate) fn unknown_model(state: &RoutingState, slug: &str) -> EdgeError {
             None => EdgeError::UnknownModel { similar: similar(state, slug), model: slug.to_owned() },
         },
     }
+}
+
+/// The error for a model that the key may not use. It names some of the same task that it may use, those of the same author first.
+#[cold]
+pub(crate) fn not_allowed(state: &RoutingState, restrictions: &Restrictions, name: &str) -> EdgeError {
+    const NAMED: usize = 5;
+    let task = state.named(name).map_or(Task::Converse, |model| state.model(model).task);
+    let author = name.split_inclusive('/').next().unwrap_or_default();
+    let mut models: Vec<_> = (0..).map(ModelIndex::new).zip(state.models()).filter(|(_, model)| model.task == task && !model.is_retired).collect();
+    models.sort_by_key(|(_, model)| !model.slug.starts_with(author));
+    let reachable = models.into_iter().filter(|(index, _)| restrictions.can_reach(&state.snapshot, *index));
+    EdgeError::ModelNotAllowed { model: name.to_owned(), allowed: reachable.take(NAMED).map(|(_, model)| model.slug.to_string()).collect() }
 }
 
 /// Why this region has no endpoint for the models, if other regions reach a provider of one of them.

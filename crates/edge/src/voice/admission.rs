@@ -10,6 +10,7 @@ use tidegate_runtime::client_address::ClientAddress;
 use tidegate_wire::voice::VoiceApi;
 use tidegate_wire::{Api, Dialect, ErrorType, RequestError, Task, Texts};
 
+use crate::pipeline::model_name::not_allowed;
 use crate::active_config::auth::{Account, Principal};
 use crate::active_config::state::{RoutingState, Target};
 use crate::context::Arrived;
@@ -231,7 +232,7 @@ impl Admissible for Turn<'_> {
         let model = self.demand.model;
         let slug = &state.model(model).slug;
         if !self.account.restrictions.allows(&state.snapshot, model) {
-            return Err(EdgeError::ModelNotAllowed { model: slug.to_string() });
+            return Err(not_allowed(state, &self.account.restrictions, slug));
         }
         if self.account.rules.as_ref().is_some_and(|rules| rules.guardrails.is_some()) {
             return Err(unreadable());

@@ -18,6 +18,7 @@ use crate::net::reply::Reply;
 use crate::net::request::{ConnectionInfo, Request};
 use crate::pipeline::authentication::{authenticate_for_models, credential_of};
 use crate::pipeline::load_shedding::read_small_body;
+use crate::pipeline::model_name::not_allowed;
 use crate::pipeline::session::Credential;
 use crate::shared::{Shared, security};
 
@@ -62,8 +63,9 @@ pub(crate) async fn create(shared: &Shared, connection: &ConnectionInfo, Request
         let mut settings = Configuration::new(VoiceApi::Realtime, json!({ "session": session }))?;
         if let Some(name) = settings.model() {
             let state = shared.state.load();
-            if !principal.resolve(&state.owners).restrictions.allows(&state.snapshot, named(&state, name)?) {
-                return Err(EdgeError::ModelNotAllowed { model: name.clone() });
+            let account = principal.resolve(&state.owners);
+            if !account.restrictions.allows(&state.snapshot, named(&state, name)?) {
+                return Err(not_allowed(&state, &account.restrictions, name));
             }
         }
     }

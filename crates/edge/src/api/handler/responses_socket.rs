@@ -158,6 +158,9 @@ async fn turn(client: Arc<Client>, mut create: Create, earlier: Option<Conversat
         let call = pipeline::call(worker, Sender::Client(connection), arrived, &mut id, Request::on_behalf_of(head, [], body));
         let mut reply = Box::pin(call).await.unwrap_or_else(|error| rejection(shared, Some(Api::Responses), &error, &id, stamp));
         if reply.status != StatusCode::OK {
+            if super::agents::is_agent(&head.fields) {
+                super::agents::make_final(&mut reply);
+            }
             let body = reply.body.next_chunk().await.unwrap_or_default();
             let retry_after = reply.headers.get("retry-after").and_then(|seconds| seconds.to_str().ok());
             return only(wrapped(reply.status.as_u16(), &body, retry_after));

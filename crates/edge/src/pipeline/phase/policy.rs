@@ -17,6 +17,7 @@ use super::ModelRequest;
 use crate::active_config::state::{RoutingState, VendorName};
 use crate::error::EdgeError;
 use crate::pipeline::effective_policy::EffectivePolicy;
+use crate::pipeline::model_name::not_allowed;
 use crate::pipeline::model_name::{ModelName, unknown_model};
 
 /// Rejects a request that names an unknown or forbidden model, tier or tool, would have its data kept or moved, or has unknown fields where those are rejected.
@@ -129,7 +130,7 @@ fn models_of(
         };
         let model = state.model(index);
         if !policy.allows(state, index) {
-            return Err(EdgeError::ModelNotAllowed { model: model.slug.to_string() });
+            return Err(not_allowed(state, &policy.restrictions, &model.slug));
         }
         if model.is_retired
             && let Some(successor) = &model.config.successor

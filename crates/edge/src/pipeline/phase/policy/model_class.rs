@@ -7,6 +7,7 @@ use tidegate_wire::{RequestError, Task};
 
 use super::{Models, main_model, models_of};
 use crate::error::EdgeError;
+use crate::pipeline::model_name::not_allowed;
 use crate::pipeline::model_name::{ModelName, slugs};
 use crate::pipeline::phase::ModelRequest;
 use crate::pipeline::phase::route::needs_of;
@@ -48,7 +49,7 @@ fn capable(request: &ModelRequest<'_>, class: &str, members: &[String]) -> Resul
     let known = members.iter().filter_map(|slug| state.snapshot.model(slug)).filter(|model| state.model(*model).serves(Task::Converse));
     let mut models: Models = known.filter(|model| policy.restrictions.allows_in_class(&state.snapshot, *model, class)).collect();
     if models.is_empty() {
-        return Err(EdgeError::ModelNotAllowed { model: class.to_owned() });
+        return Err(not_allowed(state, &policy.restrictions, class));
     }
     // Other parameters are dropped where a model lacks them, and the response says so.
     let essential =

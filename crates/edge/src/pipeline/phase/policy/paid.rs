@@ -6,6 +6,7 @@ use tidegate_wire::{ErrorType, PaidOptions, RequestError, ServerTool, ToolCost};
 use crate::active_config::state::RoutingState;
 use crate::error::EdgeError;
 use crate::pipeline::effective_policy::EffectivePolicy;
+use crate::pipeline::model_name::not_allowed;
 
 /// Rejects the options and tools that the key may not use.
 pub(super) fn check(asked: &PaidOptions, policy: &EffectivePolicy, state: &RoutingState) -> Result<(), EdgeError> {
@@ -45,7 +46,7 @@ fn check_tool(tool: &ServerTool, policy: &EffectivePolicy, state: &RoutingState)
     // A tool names its model as the provider does.
     let by_upstream_name = state.targets().iter().filter(|target| *target.upstream_model == *model);
     let mut candidates = state.named(model).into_iter().chain(by_upstream_name.filter_map(|target| state.snapshot.model(&target.model)));
-    if candidates.any(|index| policy.allows(state, index)) { Ok(()) } else { Err(EdgeError::ModelNotAllowed { model: model.to_owned() }) }
+    if candidates.any(|index| policy.allows(state, index)) { Ok(()) } else { Err(not_allowed(state, &policy.restrictions, model)) }
 }
 
 /// The tags of the priority endpoints of `models`, which `:nitro` or `provider.order` would select.

@@ -6,6 +6,7 @@ use tidegate_wire::RequestError;
 
 use crate::active_config::state::NameKind;
 use crate::error::EdgeError;
+use crate::pipeline::model_name::not_allowed;
 use crate::pipeline::phase::ModelRequest;
 
 /// Rejects such a moving name unless the key may use all of the author's models, and nothing depends on the price.
@@ -19,7 +20,7 @@ pub(super) fn check(request: &ModelRequest<'_>) -> Result<(), EdgeError> {
         if !policy.restrictions.model_lists().all(|list| list.iter().any(covers_author))
             || !of_author.all(|(model, _)| policy.allows(state, model))
         {
-            return Err(EdgeError::ModelNotAllowed { model: unpriced.name.to_string() });
+            return Err(not_allowed(state, &policy.restrictions, &unpriced.name));
         }
         let has_budget = account.credits.is_some() || account.limits.as_ref().is_some_and(|limits| limits.has_spend_limit());
         if has_budget || state.config.defaults.refuse_unpriced || policy.preferences().max_price != Default::default() {
@@ -39,7 +40,7 @@ pub(super) fn check(request: &ModelRequest<'_>) -> Result<(), EdgeError> {
 
 fn check_new(ModelRequest { policy, state, account, .. }: &ModelRequest<'_>, slug: String, relative: &str) -> Result<(), EdgeError> {
     if !policy.restrictions.model_lists().all(|list| list.iter().any(|entry| matches_pattern(entry, &slug))) {
-        return Err(EdgeError::ModelNotAllowed { model: slug });
+        return Err(not_allowed(state, &policy.restrictions, &slug));
     }
     let preferences = policy.preferences();
     let needs_facts = [
