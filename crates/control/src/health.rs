@@ -5,4 +5,5 @@ mod gauges;
 mod service;
 mod table;
 
+pub(crate) use configured::without_provider;
 pub use service::{FleetConfig, FleetError, FleetPeers, FleetService, Leader, NodesOf, TellGuest};

@@ -11,8 +11,9 @@ use std::fmt::Write as _;
 use std::time::Duration;
 
 use tidegate_http::BadHead;
+use tidegate_ledger::UnixMillis;
 use tidegate_quota::RejectionKind;
-use tidegate_routing::{Exclusion, NoRoute};
+use tidegate_routing::{Exclusion, NoRoute, NoRouteCode};
 use tidegate_wire::{ErrorType, RequestError, Task};
 
 use crate::active_config::auth::{AuthFailure, WINDOW};
@@ -116,6 +117,8 @@ pub(crate) enum EdgeError {
         models: Vec<String>,
         /// Router metadata with the name of its field, for clients that asked for it.
         metadata: Option<(&'static str, String)>,
+        /// When the first drain that is in the way ends, in Unix seconds.
+        drain_ends: Option<u64>,
     },
     /// Everything that was tried failed.
     Attempts(Box<FailedAttempts>),
@@ -294,8 +297,8 @@ impl EdgeError {
                 retry_after: Some(TOTALS_RETRY),
                 ..Fault::of(ErrorType::ProviderOverloaded, "Usage data cannot be read at the moment. Try again shortly.")
             },
-            Self::NoRoute { why, models, metadata } => {
-                let fault = no_route(why, models);
+            Self::NoRoute { why, models, metadata, drain_ends } => {
+                let fault = if why.code == NoRouteCode::Drained { drained(models, *drain_ends) } else { no_route(why, models) };
                 match metadata {
                     Some((field, text)) => Fault { metadata: Some(text.clone()), metadata_field: field, ..fault },
                     None => fault,
@@ -424,11 +427,21 @@ fn no_route(why: &NoRoute, models: &[String]) -> Fault {
     })
 }
 
+fn drained(models: &[String], ends: Option<u64>) -> Fault {
+    let until = ends
+        .map_or_else(|| "an operator ends that".to_owned(), |at| UnixMillis(at.saturating_mul(1_000)).to_string().replace(".000Z", "Z"));
+    let message = format!("The providers of {} are drained until {until}. Try again then, or use another model.", listed(models));
+    Fault { retry_after: Some(DRAIN_WAIT), reason: Some("provider_drained"), ..Fault::of(ErrorType::ProviderOverloaded, message) }
+        .available(NoRouteCode::Drained.as_str(), models.to_vec())
+}
+
 fn listed(models: &[String]) -> String {
     format!("`{}`", models.join("`, `"))
 }
 
 /// An edge that lost the control plane tries to find it again every few seconds.
 const UNDECIDED_WAIT: Duration = Duration::from_secs(5);
+/// The longest wait that SDKs keep to. A drain can be lifted at any time.
+const DRAIN_WAIT: Duration = Duration::from_secs(60);
 /// The store of usage totals is usually back by then.
 const TOTALS_RETRY: Duration = Duration::from_secs(2);

@@ -28,6 +28,7 @@ use crate::net::request::{ConnectionInfo, Request};
 use crate::pipeline::admit::{Admissible, Subject, admit};
 use crate::pipeline::attempt;
 use crate::pipeline::generation::{LONGEST_READ, LONGEST_READ_IN_DRAIN};
+use crate::pipeline::model_name::no_route;
 use crate::pipeline::receive::{Received, Sender, receive};
 use crate::pipeline::relayed::{Relayed, RelayedRequest};
 use crate::records::times::Times;
@@ -306,11 +307,7 @@ impl Admissible for Call<'_> {
             ..Intent::new(self.route.model, self.deadline, fastrand::u64(..))
         };
         let models = || vec![self.state.model(self.route.model).slug.to_string()];
-        Plan::new(&self.state.snapshot, intent).map(Box::new).map_err(|why| EdgeError::NoRoute {
-            why: Box::new(why),
-            models: models(),
-            metadata: None,
-        })
+        Plan::new(&self.state.snapshot, intent).map(Box::new).map_err(|why| no_route(self.state, why, models(), None))
     }
 }
 

@@ -24,8 +24,6 @@ pub struct Excluded {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Exclusion {
-    /// Taken out by an operator.
-    Drained,
     /// A service tier nobody asked for.
     Tier,
     /// Not on an allow list.
@@ -63,6 +61,8 @@ pub enum Exclusion {
     Steering,
     /// Prompt and response together may be longer than the context, and other endpoints have room for both.
     TightContext,
+    /// Taken out by an operator. It could serve the request otherwise.
+    Drained,
 }
 
 impl Exclusion {
@@ -110,9 +110,8 @@ impl Exclusion {
 
     const fn code(self) -> NoRouteCode {
         match self {
-            Exclusion::Drained | Exclusion::Tier | Exclusion::Allowed | Exclusion::Ignored | Exclusion::NotListed => {
-                NoRouteCode::NoEndpoints
-            }
+            Exclusion::Drained => NoRouteCode::Drained,
+            Exclusion::Tier | Exclusion::Allowed | Exclusion::Ignored | Exclusion::NotListed => NoRouteCode::NoEndpoints,
             Exclusion::Training | Exclusion::Retention | Exclusion::Distillation => NoRouteCode::PrivacyRestricted,
             Exclusion::DataRegion
             | Exclusion::Quantization
@@ -154,6 +153,8 @@ pub enum NoRouteCode {
     PrivacyRestricted,
     /// Price, size, parameters, precision or region removed all.
     ConstraintFiltered,
+    /// Only a drained endpoint could serve it.
+    Drained,
 }
 
 impl NoRouteCode {
@@ -164,6 +165,7 @@ impl NoRouteCode {
             NoRouteCode::NoEndpoints => "no_endpoints",
             NoRouteCode::PrivacyRestricted => "privacy_restricted",
             NoRouteCode::ConstraintFiltered => "constraint_filtered",
+            NoRouteCode::Drained => "temporarily_unavailable",
         }
     }
 
@@ -172,6 +174,7 @@ impl NoRouteCode {
         match self {
             NoRouteCode::ModelNotFound => 400,
             NoRouteCode::NoEndpoints | NoRouteCode::PrivacyRestricted | NoRouteCode::ConstraintFiltered => 404,
+            NoRouteCode::Drained => 503,
         }
     }
 }
@@ -293,7 +296,6 @@ impl Filter<'_> {
         let needs = &self.intent.needs;
         let listed = |slugs: &[String]| slugs.iter().any(|slug| endpoint.matches(slug, provider));
         let checks = [
-            (endpoint.drained && self.intent.probe.is_none(), Exclusion::Drained),
             (!self.admits_tier(endpoint, provider), Exclusion::Tier),
             (preferences.only.iter().any(|list| !listed(list)), Exclusion::Allowed),
             (listed(&preferences.ignore) || !preferences.may_use_what_belongs_to(endpoint.organisation.as_deref()), Exclusion::Ignored),
@@ -315,6 +317,7 @@ impl Filter<'_> {
                 Exclusion::Parameters,
             ),
             (needs.parameters.essential_missing_from(endpoint.parameters).is_some(), Exclusion::Capability),
+            (endpoint.drained && self.intent.probe.is_none(), Exclusion::Drained),
         ];
         checks.into_iter().find(|(excluded, _)| *excluded).map(|(_, reason)| reason)
     }

@@ -41,6 +41,18 @@ pub struct Configured {
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 #[schemars(!default)]
+pub struct OverrideWritten {
+    #[serde(flatten)]
+    pub configured: Configured,
+    /// Pass this to remove the override.
+    pub name: String,
+    /// The models that a drain has left without a provider in some region. Their requests get 503 there.
+    pub models_without_provider: Vec<String>,
+}
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+#[schemars(!default)]
 pub struct RejectingEdge {
     pub edge: String,
     pub reason: String,

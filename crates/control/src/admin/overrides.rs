@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use http::StatusCode;
 use prost::Message;
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use tidegate_admin::api::requests::{Action, NewOverride};
-use tidegate_admin::api::{Configured, OverrideList, TargetKind};
+use tidegate_admin::api::{Configured, OverrideList, OverrideWritten, TargetKind};
 use tidegate_admin::read::{OverrideEntry, RegionState};
 use tidegate_admin::{AdminError, Json, Query, Result};
 use tidegate_proto::Kind;
@@ -16,7 +16,7 @@ use tidegate_proto::v1::{LiftOverride, Override, OverrideAction, PutOverride, Re
 use super::Admin;
 use super::request::{Consistency, ReasonOnly, Write};
 use super::validation::{Connected, Secrets};
-use crate::health::FleetService;
+use crate::health::{FleetService, without_provider};
 use crate::log::state::{Id, State, override_name, overrides};
 
 pub(super) async fn list(admin: Admin, consistency: Consistency) -> Result<Json<OverrideList>> {
@@ -34,14 +34,6 @@ pub(super) fn shown(state: &State) -> Vec<OverrideEntry> {
             spec: (&value).into(),
         })
         .collect()
-}
-
-#[derive(Serialize, JsonSchema)]
-pub(super) struct OverrideWritten {
-    #[serde(flatten)]
-    configured: Configured,
-    /// Pass this to remove the override.
-    name: String,
 }
 
 pub(super) async fn put(admin: Admin, Write(context, body): Write<NewOverride>) -> Result<Json<OverrideWritten>> {
@@ -76,9 +68,20 @@ pub(super) async fn put(admin: Admin, Write(context, body): Write<NewOverride>) 
         let changes = [(id, Some(value.encode_to_vec().into()))].into();
         admin.check(edges.proposal(state.newest(), &changes, &Secrets::new())).await?;
     }
+    let models_without_provider = left_without_provider(&admin, &value, &edges);
     let applied = admin.write(&context, command::Body::PutOverride(PutOverride { value: Some(value) })).await?;
     let configured = Configured { written: (&applied).into(), rejecting_edges: edges.rejecting };
-    Ok(Json(OverrideWritten { configured, name: applied.name }))
+    Ok(Json(OverrideWritten { configured, name: applied.name, models_without_provider }))
+}
+
+/// The models that a drain leaves without a provider in some region.
+fn left_without_provider(admin: &Admin, value: &Override, edges: &Connected) -> Vec<String> {
+    let Some(target) = value.target.as_ref().filter(|_| value.action() == OverrideAction::Drain) else { return Vec::new() };
+    let state = admin.parts.published.load();
+    let discovered = admin.discovered().resources(&state);
+    let regions = if value.region.is_empty() && !edges.regions.is_empty() { edges.regions.iter().collect() } else { vec![&value.region] };
+    let models: BTreeSet<_> = regions.into_iter().flat_map(|region| without_provider(&state, &discovered, region, target)).collect();
+    models.into_iter().collect()
 }
 
 /// Rejects an unknown region, and the drain of the last one that takes clients.

@@ -1,5 +1,6 @@
 //! Reads from the replicated state which endpoints a region has, and which of them are drained there.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
@@ -7,7 +8,7 @@ use prost::Message;
 use serde::Deserialize;
 use tidegate_health::region::{ConfiguredEndpoint, ConfiguredFleet};
 use tidegate_proto::Kind;
-use tidegate_proto::v1::{Override, OverrideAction, Resource};
+use tidegate_proto::v1::{Override, OverrideAction, Resource, ResourceId};
 use tidegate_routing::domain_id;
 use tidegate_spec::replicated::routing_settings;
 
@@ -16,8 +17,33 @@ use crate::sync::discovered::Discovered;
 
 /// The configured and the `discovered` endpoints, with the overrides of a region.
 fn configured_fleet(state: &State, discovered: &[Resource], region: &str) -> ConfiguredFleet {
-    let forced: Vec<Override> =
-        state.newest().of_kind(Kind::Override).filter_map(|(_, resource)| Override::decode(resource.body.clone()).ok()).collect();
+    let forced = overrides(state);
+    let mut fleet: ConfiguredFleet = endpoints(state, &forced, discovered, region).into_iter().map(|(endpoint, _)| endpoint).collect();
+    fleet.drained_regions = forced.iter().filter_map(Override::drained_region).map(str::to_owned).collect();
+    let settings = state.newest().of_kind(Kind::Routing).find_map(|(_, resource)| routing_settings(&resource.body));
+    fleet.settings = Arc::new(settings.unwrap_or_default());
+    fleet
+}
+
+/// The models that a drain of a provider or an endpoint leaves with only drained endpoints in a region.
+pub(crate) fn without_provider(state: &State, discovered: &[Resource], region: &str, target: &ResourceId) -> BTreeSet<String> {
+    let all = endpoints(state, &overrides(state), discovered, region);
+    let (own, others): (Vec<_>, Vec<_>) = all.into_iter().partition(|(endpoint, _)| is_meant(target, &endpoint.name, &endpoint.provider));
+    let served: BTreeSet<_> = others.into_iter().filter(|(endpoint, _)| !endpoint.drained).map(|(_, model)| model).collect();
+    own.into_iter().map(|(_, model)| model).filter(|model| !served.contains(model)).collect()
+}
+
+fn overrides(state: &State) -> Vec<Override> {
+    state.newest().of_kind(Kind::Override).filter_map(|(_, resource)| Override::decode(resource.body.clone()).ok()).collect()
+}
+
+fn is_meant(target: &ResourceId, endpoint: &str, provider: &str) -> bool {
+    (target.kind == Kind::Provider.as_str() && target.name == provider)
+        || (target.kind == Kind::Endpoint.as_str() && target.name == endpoint)
+}
+
+/// The endpoints of a region, each with its model.
+fn endpoints(state: &State, forced: &[Override], discovered: &[Resource], region: &str) -> Vec<(ConfiguredEndpoint, String)> {
     let here = || forced.iter().filter(|forced| forced.region.is_empty() || forced.region == region);
     let is_unreachable = |body: &[u8]| {
         let Reach { reachable_from } = serde_json::from_slice(body).unwrap_or_default();
@@ -32,25 +58,15 @@ fn configured_fleet(state: &State, discovered: &[Resource], region: &str) -> Con
         // An endpoint whose body cannot be read is shown by its name only: edges reject it.
         let body: Body = serde_json::from_slice(body).unwrap_or_default();
         let is_forced = |action| {
-            here().filter(|forced| forced.action() == action).filter_map(|forced| forced.target.as_ref()).any(|target| {
-                (target.kind == Kind::Provider.as_str() && target.name == body.provider)
-                    || (target.kind == Kind::Endpoint.as_str() && target.name == name)
-            })
+            let mut targets = here().filter(|forced| forced.action() == action).filter_map(|forced| forced.target.as_ref());
+            targets.any(|target| is_meant(target, name, &body.provider))
         };
         let drained = body.drained || is_forced(OverrideAction::Drain);
         let domain = domain_id(&body.provider, body.region.as_deref());
-        (!is_forced(OverrideAction::Disable) && !unreachable.contains(&body.provider.as_str())).then(|| ConfiguredEndpoint {
-            name: name.to_owned(),
-            provider: body.provider,
-            domain,
-            drained,
-        })
+        let is_there = !is_forced(OverrideAction::Disable) && !unreachable.contains(&body.provider.as_str());
+        is_there.then(|| (ConfiguredEndpoint { name: name.to_owned(), provider: body.provider, domain, drained }, body.model))
     });
-    let mut fleet: ConfiguredFleet = endpoints.collect();
-    fleet.drained_regions = forced.iter().filter_map(Override::drained_region).map(str::to_owned).collect();
-    let settings = state.newest().of_kind(Kind::Routing).find_map(|(_, resource)| routing_settings(&resource.body));
-    fleet.settings = Arc::new(settings.unwrap_or_default());
-    fleet
+    endpoints.collect()
 }
 
 /// What matters here of an endpoint's section of the file.
@@ -58,6 +74,7 @@ fn configured_fleet(state: &State, discovered: &[Resource], region: &str) -> Con
 #[serde(default)]
 struct Body {
     provider: String,
+    model: String,
     region: Option<String>,
     drained: bool,
 }

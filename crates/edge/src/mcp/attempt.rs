@@ -11,8 +11,8 @@ use super::client::{Client, Server};
 use super::failure::{Failure, Result};
 use super::upstream::Headers;
 use crate::context::Arrived;
-use crate::error::EdgeError;
 use crate::pipeline::admit::Admitted;
+use crate::pipeline::model_name::no_route;
 use crate::pipeline::receive::hints_of;
 use crate::pipeline::relayed::{Relayed, RelayedRequest};
 use crate::provider_client::OnSent;
@@ -169,7 +169,7 @@ pub(super) fn plan(client: &Client, server: &Server) -> Result<Box<Plan>> {
         ..Intent::new(server.model, client.deadline(), fastrand::u64(..))
     };
     let plan = Plan::new(&state.snapshot, intent).map_err(|why| {
-        let error = EdgeError::NoRoute { why: Box::new(why), models: vec![server.target.model.to_string()], metadata: None };
+        let error = no_route(state, why, vec![server.target.model.to_string()], None);
         Box::<Failure>::from(error).about(&server.target)
     })?;
     // A plan would try an only endpoint anyway, and a server that hangs would then delay every list of tools.

@@ -1,6 +1,7 @@
-//! Errors and suggestions for the names of models that are unknown or not allowed.
+//! Errors and suggestions for the names of models that are unknown, not allowed or not served.
 
-use tidegate_routing::{Constraint, ModelIndex, NoRoute, NoRouteCode};
+use tidegate_proto::v1::OverrideAction;
+use tidegate_routing::{Constraint, EndpointIndex, Exclusion, ModelIndex, NoRoute, NoRouteCode};
 use tidegate_wire::{ErrorType, Task};
 
 use crate::active_config::auth::Restrictions;
@@ -17,7 +18,7 @@ pub(crate) fn unknown_model(state: &RoutingState, slug: &str) -> EdgeError {
             message: format!("The model server `{}` has not listed its models yet. Try again shortly.", server.info.slug),
         },
         None => match in_other_regions(state, std::iter::once(slug)) {
-            Some(why) => EdgeError::NoRoute { why: Box::new(why), models: vec![slug.to_owned()], metadata: None },
+            Some(why) => no_route(state, why, vec![slug.to_owned()], None),
             None => EdgeError::UnknownModel { similar: similar(state, slug), model: slug.to_owned() },
         },
     }
@@ -29,10 +30,29 @@ pub(crate) fn not_allowed(state: &RoutingState, restrictions: &Restrictions, nam
     const NAMED: usize = 5;
     let task = state.named(name).map_or(Task::Converse, |model| state.model(model).task);
     let author = name.split_inclusive('/').next().unwrap_or_default();
-    let mut models: Vec<_> = (0..).map(ModelIndex::new).zip(state.models()).filter(|(_, model)| model.task == task && !model.is_retired).collect();
+    let mut models: Vec<_> =
+        (0..).map(ModelIndex::new).zip(state.models()).filter(|(_, model)| model.task == task && !model.is_retired).collect();
     models.sort_by_key(|(_, model)| !model.slug.starts_with(author));
     let reachable = models.into_iter().filter(|(index, _)| restrictions.can_reach(&state.snapshot, *index));
     EdgeError::ModelNotAllowed { model: name.to_owned(), allowed: reachable.take(NAMED).map(|(_, model)| model.slug.to_string()).collect() }
+}
+
+/// The error for models of which no endpoint may serve a request.
+#[cold]
+pub(crate) fn no_route(state: &RoutingState, why: NoRoute, models: Vec<String>, metadata: Option<(&'static str, String)>) -> EdgeError {
+    let drained = why.excluded.iter().filter(|one| one.reason == Exclusion::Drained);
+    let drain_ends = drained.filter_map(|one| end_of_drain(state, one.endpoint)).min();
+    EdgeError::NoRoute { why: Box::new(why), models, metadata, drain_ends }
+}
+
+/// Unix seconds. An endpoint may be drained by its own name and by its provider's.
+fn end_of_drain(state: &RoutingState, endpoint: EndpointIndex) -> Option<u64> {
+    let target = state.target(endpoint);
+    let names = [("endpoint", &*target.name), ("provider", &*target.provider.info.slug)];
+    let drains = state.config.overrides.iter().filter(|one| one.action() == OverrideAction::Drain);
+    let own = drains.filter(|one| one.target.as_ref().is_some_and(|id| names.contains(&(&id.kind, &id.name))));
+    let ends: Option<Vec<u64>> = own.map(|one| Some(one.expires_at).filter(|at| *at > 0)).collect();
+    ends?.into_iter().max()
 }
 
 /// Why this region has no endpoint for the models, if other regions reach a provider of one of them.

@@ -34,7 +34,7 @@ impl Missed {
     /// Whether a rejection is the configuration's fault rather than the client's.
     pub(crate) fn is_ours(&self, error: &EdgeError) -> bool {
         match error {
-            EdgeError::NoRoute { why, .. } => why.excluded_by.is_empty(),
+            EdgeError::NoRoute { why, .. } => why.excluded_by.is_empty() || why.code == tidegate_routing::NoRouteCode::Drained,
             EdgeError::UnknownModel { model, .. } => self.models.load().contains(model),
             _ => false,
         }

@@ -10,7 +10,6 @@ use tidegate_runtime::client_address::ClientAddress;
 use tidegate_wire::voice::VoiceApi;
 use tidegate_wire::{Api, Dialect, ErrorType, RequestError, Task, Texts};
 
-use crate::pipeline::model_name::not_allowed;
 use crate::active_config::auth::{Account, Principal};
 use crate::active_config::state::{RoutingState, Target};
 use crate::context::Arrived;
@@ -21,6 +20,7 @@ use crate::pipeline::admit::{Admissible, Admitted, Permit, Subject, admit};
 use crate::pipeline::arrive;
 use crate::pipeline::load_shedding::InFlight;
 use crate::pipeline::model_name::{ModelName, unknown_model};
+use crate::pipeline::model_name::{no_route, not_allowed};
 use crate::pipeline::relayed::{Relayed, RelayedRequest};
 use crate::pipeline::session::{Credential, LIFETIME};
 use crate::records::times::Times;
@@ -320,11 +320,7 @@ impl Admissible for Turn<'_> {
             ..Intent::new(self.demand.model, now + state.config.defaults.deadline(), fastrand::u64(..))
         };
         let models = || vec![state.model(self.demand.model).slug.to_string()];
-        Plan::new(&state.snapshot, intent).map(Box::new).map_err(|why| EdgeError::NoRoute {
-            why: Box::new(why),
-            models: models(),
-            metadata: None,
-        })
+        Plan::new(&state.snapshot, intent).map(Box::new).map_err(|why| no_route(state, why, models(), None))
     }
 }
 

@@ -7,7 +7,7 @@ use clap::{Args, ValueEnum};
 use http::Method;
 use tidegate_admin::OverrideView;
 use tidegate_admin::api::requests::{Action, NewOverride, OnlyReason};
-use tidegate_admin::api::{Configured, Effect, OverrideList, Received, TargetKind};
+use tidegate_admin::api::{Effect, OverrideList, OverrideWritten, Received, TargetKind};
 use tidegate_admin::read::OverrideEntry;
 
 use crate::admin_client::{AdminClient, ControlPlane, Reason, encode};
@@ -120,7 +120,7 @@ impl OverrideRequest {
         let other = specs.find(|spec| spec.kind == kind && spec.target == *name && spec.region == self.region && spec.action != action);
         let place = self.region.as_ref().map_or_else(|| "everywhere".to_owned(), |region| format!("in {region}"));
         let reason = self.reason.or(format!("tidegate {action} {kind} {name}{}", if self.lift { " --lift" } else { "" }));
-        let response: Received<Configured> = if self.lift {
+        let response: Received<OverrideWritten> = if self.lift {
             if let Some(other) = other {
                 bail!("there is no {action} to lift: {}", sentence(other));
             }
@@ -139,7 +139,8 @@ impl OverrideRequest {
             };
             client.send_json(Method::PUT, "/overrides", &body)?
         };
-        super::apply::rejections::check(response.written.revision, &response.rejecting_edges, &client, output)?;
+        let revision = response.configured.written.revision;
+        super::apply::rejections::check(revision, &response.configured.rejecting_edges, &client, output)?;
         if self.plane.json {
             output.line(&response);
             return Ok(ExitCode::SUCCESS);
@@ -154,7 +155,13 @@ impl OverrideRequest {
             (_, false) => format!("is not taken out by breakers or verdicts {place}"),
             (_, true) => format!("is judged by its health again {place}"),
         };
-        output.line(format_args!("{kind} {name} {what} (revision {})", response.written.revision));
+        output.line(format_args!("{kind} {name} {what} (revision {revision})"));
+        if !response.models_without_provider.is_empty() {
+            let models = response.models_without_provider.join(", ");
+            output.note(format_args!(
+                "warning: these models have no other provider, and their requests get 503 until the drain ends: {models}"
+            ));
+        }
         if let Some(other) = other {
             output.note(format_args!("this takes the place of an earlier order: {}", sentence(other)));
         }

@@ -29,6 +29,7 @@ use crate::pipeline::attempt_input::AttemptInput;
 use crate::pipeline::effective_policy::EffectivePolicy;
 use crate::pipeline::generation::{Admission, Generation};
 use crate::pipeline::load_shedding::InFlight;
+use crate::pipeline::model_name::no_route;
 use crate::pipeline::trace::RequestTrace;
 use crate::records::times::Times;
 use crate::shared::Shared;
@@ -181,11 +182,7 @@ async fn request(
     };
     let held = shared.spend.quotas.reserve(&demand).await?;
     let intent = Intent { needs, probe: Some(probe), is_unobserved: true, max_attempts: 1, ..Intent::new(model, deadline, seed) };
-    let plan = Plan::new(&state.snapshot, intent).map(Box::new).map_err(|why| EdgeError::NoRoute {
-        why: Box::new(why),
-        models: Vec::new(),
-        metadata: None,
-    })?;
+    let plan = Plan::new(&state.snapshot, intent).map(Box::new).map_err(|why| no_route(&state, why, Vec::new(), None))?;
     let context = RequestContext {
         model,
         requested: None,

@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 use tidegate_admin::read::FailureCause;
 use tidegate_ledger::{Ending, Money, Usage};
 use tidegate_quota::{Bucket, RejectionKind};
-use tidegate_routing::Exclusion;
+use tidegate_routing::NoRouteCode;
 use tidegate_wire::Facts;
 use tokio::sync::mpsc;
 
@@ -46,7 +46,7 @@ impl Setback {
         match error {
             EdgeError::Quota(rejected) if let Some(over) = Self::of_budget(rejected) => over,
             EdgeError::Quota(rejected) if !rejected.rejection.too_big => Self::Busy,
-            EdgeError::NoRoute { why, .. } if why.excluded.iter().any(|one| one.reason == Exclusion::Drained) => Self::Busy,
+            EdgeError::NoRoute { why, .. } if why.code == NoRouteCode::Drained => Self::Busy,
             EdgeError::Saturated { .. } | EdgeError::Policy { reason: "draining", .. } => Self::Busy,
             _ if fault.status == 429 && fault.passes_with_time() => Self::Busy,
             _ if error.cause(&fault) == Some(FailureCause::Saturated) => Self::Busy,

@@ -357,7 +357,7 @@ fn no_route(request: &ModelRequest<'_>, why: NoRoute) -> EdgeError {
     let elsewhere = why.excluded.is_empty().then(|| in_other_regions(state, models.iter().map(|model| &*state.model(*model).slug)));
     let why = elsewhere.flatten().unwrap_or(why);
     let metadata = hints.metadata_field.map(|field| (field, explain::rejected(state, requested, &why, &arrived.region)));
-    EdgeError::NoRoute { why: Box::new(why), models: slugs(state, models), metadata }
+    crate::pipeline::model_name::no_route(state, why, slugs(state, models), metadata)
 }
 
 /// Expected output tokens of a request that sets no limit: the usual size of a chat response.
