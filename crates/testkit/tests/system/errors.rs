@@ -2,6 +2,7 @@
 
 use http::Method;
 use serde_json::{Value, json};
+use tidegate_quota::{Dimension, Limit, Scope, Window};
 use tidegate_routing::{DataPolicy, ParameterSet, Quantization};
 use tidegate_testkit::{Canned, KEY, Mesh, TestResponse, Topology, chat, key, raw};
 
@@ -85,7 +86,51 @@ async fn a_key_may_be_limited_to_models() {
     assert_eq!(mesh.post(CHAT, &chat("n", "hello")).await.status, 200);
     let response = mesh.post(CHAT, &chat("m", "hello")).await;
     assert_eq!((response.status, response.error_type().as_str()), (403, "permission_denied"));
-    error_of(&response);
+    assert!(error_of(&response)["message"].as_str().is_some_and(|message| message.contains("It may use `n`.")), "{}", response.text());
+}
+
+#[tokio::test]
+async fn coding_agents_get_400_for_what_no_retry_changes() {
+    let limited = |name: &str, dimension, amount| {
+        let mut limited = key(name, &format!("tg_{name}"));
+        limited.limits = vec![Limit::new(Scope::Key, dimension, amount)];
+        limited
+    };
+    let mesh = Topology::new()
+        .model("n")
+        .provider("a", |_| {})
+        .with(|t| {
+            t.key.allowed_models = vec!["n".to_owned()];
+            t.more_keys.extend([limited("poor", Dimension::Spend(Window::Month), 2_000), limited("slow", Dimension::RequestsPerMinute, 1)]);
+        })
+        .start()
+        .await;
+    for spent in ["tg_poor", "tg_slow"] {
+        let client = mesh.client().with_key(spent);
+        while client.post(CHAT, &chat("m", "hello")).await.status == 200 {}
+    }
+    for (agent, forbidden, budget) in
+        [("claude-cli/2.1.361 (external, sdk-cli)", 400, 400), ("codex_exec/0.183.0", 400, 400), ("curl/8", 403, 402)]
+    {
+        for (key, status, has_wait) in
+            [(KEY, forbidden, false), ("tg_poor", budget, budget == 402), ("tg_slow", 429, true), ("tg_wrong", 401, false)]
+        {
+            let response = mesh.client().with_key(key).with_header("user-agent", agent).post(CHAT, &chat("m", "hello")).await;
+            assert_eq!((response.status, !response.header("retry-after").is_empty()), (status, has_wait), "{agent}, {key}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_drain_says_to_come_back_only_if_its_endpoint_could_serve() {
+    let mesh = Topology::new().provider("a", |provider| provider.endpoint = Box::new(|endpoint| endpoint.drained = true)).start().await;
+    let response = mesh.post(CHAT, &chat("m", "hello")).await;
+    assert_eq!((response.status, response.header("retry-after")), (503, "60"));
+    assert_eq!(
+        (&availability(&response)["code"], &availability(&response)["retryable"]),
+        (&json!("temporarily_unavailable"), &json!(true))
+    );
+    assert_eq!(with_provider(&json!({ "ignore": ["a"] }), &mesh).await.status, 404);
 }
 
 #[tokio::test]

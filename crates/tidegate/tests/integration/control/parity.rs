@@ -147,6 +147,13 @@ async fn control_nodes_list_discovered_models_and_name_them_in_health() {
     until("health names it", async || admin.get("/admin/v1/health").await.text().contains("gpu/small@gpu")).await;
     assert!(mesh.node.good(&["health", "--detail", "--provider", "gpu"]).contains("gpu/small@gpu"));
 
-    mesh.node.good(&["drain", "provider", "gpu", "--reason", "test"]);
-    until("the drain applies to it", async || client.post("/v1/chat/completions", &chat("gpu/small", "Hi")).await.status != 200).await;
+    let drained = mesh.node.run(&["drain", "provider", "gpu", "--minutes", "30", "--reason", "test"]);
+    assert!(
+        drained.status.success() && String::from_utf8_lossy(&drained.stderr).contains("until the drain ends: gpu/small"),
+        "{drained:?}"
+    );
+    let ask = async || client.post("/v1/chat/completions", &chat("gpu/small", "Hi")).await;
+    until("the drain applies to it", async || ask().await.status == 503).await;
+    let message = ask().await.text();
+    assert!(message.contains("are drained until 20"), "{message}");
 }
