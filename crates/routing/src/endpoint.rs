@@ -9,6 +9,9 @@ use serde::{Deserialize, Serialize};
 use crate::id::{EndpointId, ModelIndex, ProviderIndex, stable_hash};
 use crate::{ModalitySet, ParameterSet, Price, Provider, Quantization, residency};
 
+/// The highest level of a standby. It has 5 bits of a rank.
+pub const MAX_STANDBY: u8 = 31;
+
 /// What configuration says about an endpoint. The fields lie in memory in this order: first those that every request reads of every endpoint
 /// of its model. Strings can be shared, because there are tens of thousands of endpoints and few providers.
 #[derive(Clone, Debug)]
@@ -66,6 +69,8 @@ pub struct EndpointSpec {
     pub can_be_probed: bool,
     /// This edge's region prefers its provider.
     pub is_preferred: bool,
+    /// Up to [`MAX_STANDBY`]. It ranks behind the endpoints of its model with a lower number.
+    pub standby: u8,
     /// The only organization that it serves.
     pub organisation: Option<Arc<str>>,
 }
@@ -97,6 +102,7 @@ impl EndpointSpec {
             is_preferred: false,
             organisation: None,
             provisioned: false,
+            standby: 0,
             jurisdictions: Vec::new(),
             max_concurrency: None,
             cache_lifetime: Duration::ZERO,

@@ -67,7 +67,7 @@ mod strategy;
 mod testing;
 mod weight;
 
-pub use endpoint::{DataPolicy, Endpoint, EndpointSpec, Tier};
+pub use endpoint::{DataPolicy, Endpoint, EndpointSpec, MAX_STANDBY, Tier};
 pub use explain::{Candidate, Summary};
 pub use filter::{Constraint, Excluded, Exclusion, NoRoute, NoRouteCode};
 pub use gate::Gate;

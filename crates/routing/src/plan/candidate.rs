@@ -33,6 +33,7 @@ pub(super) struct Rank {
     model: u8,
     /// Position in `order`; present only if the client gave one.
     listed: Option<u16>,
+    standby: u8,
     /// See [`rank_by_training`].
     pub(super) may_train: bool,
     tier: u8,
@@ -91,6 +92,7 @@ impl Rank {
         Rank {
             model: if is_unpartitioned(intent) { 0 } else { model },
             listed,
+            standby: endpoint.standby.min(crate::MAX_STANDBY),
             may_train: false,
             tier,
             nearly,
@@ -121,13 +123,14 @@ impl Rank {
     pub(super) fn value(self, pushed_to_the_end: bool) -> u32 {
         let model = u32::from(self.model) << 20;
         let may_train = if self.may_train { MAY_TRAIN } else { 0 };
+        let standby = u32::from(self.standby) << 4;
         let tier = u32::from(self.tier) << 2;
         let nearly = if self.nearly { NEARLY } else { 0 };
         let end = u32::from(pushed_to_the_end || self.is_last_resort);
         let on_demand = u32::from(!self.provisioned);
         match self.listed {
-            Some(listed) => model | may_train | u32::from(listed) << 4 | nearly | tier | end << 1 | on_demand,
-            None => end << 28 | model | may_train | nearly | tier | on_demand,
+            Some(listed) => model | may_train | u32::from(listed) << 9 | standby | nearly | tier | end << 1 | on_demand,
+            None => end << 28 | model | may_train | standby | nearly | tier | on_demand,
         }
     }
 }
@@ -144,9 +147,10 @@ const NEARLY: u32 = 1 << 3;
 const BELOW_ORDER: u32 = 0b1111;
 const MAY_TRAIN: u32 = 1 << 19;
 /// The position of an endpoint that `order` does not name. It ends below [`MAY_TRAIN`] in a rank's value.
-const UNLISTED: u16 = 0x7fff;
+const UNLISTED: u16 = 0x3ff;
 
-/// Puts those `candidates` of one model that may train on prompts behind the others. An order, a sort or `data_collection: allow` overrides that.
+/// Puts those `candidates` of one model that may train on prompts behind the others. An order, standbys, a sort or `data_collection: allow`
+/// override that.
 pub(super) fn rank_by_training(snapshot: &Snapshot, intent: &Intent, candidates: &mut [Candidate]) {
     let preferences = &intent.preferences;
     let is_sorted = preferences.sort.and_then(|sort| sort.by).or(intent.variant_sort).is_some();
@@ -154,7 +158,7 @@ pub(super) fn rank_by_training(snapshot: &Snapshot, intent: &Intent, candidates:
         return;
     }
     let trains = |candidate: &Candidate| snapshot.endpoint(candidate.endpoint).data.trains;
-    if candidates.iter().all(trains) {
+    if candidates.iter().all(trains) || candidates.iter().any(|candidate| candidate.rank.standby != candidates[0].rank.standby) {
         return;
     }
     for candidate in candidates {

@@ -9,7 +9,7 @@ use serde_json::{Map, Value};
 use smart_default::SmartDefault;
 use tidegate_ledger::PriceTable;
 use tidegate_routing::residency::{country_of, is_within, is_within_by_name};
-use tidegate_routing::{DataPolicy, ModalitySet, ParameterSet, Quantization, Tier};
+use tidegate_routing::{DataPolicy, MAX_STANDBY, ModalitySet, ParameterSet, Quantization, Tier};
 
 use super::cache_prices::inherit_cache_prices;
 use super::price::Prices;
@@ -78,6 +78,9 @@ pub struct EndpointConfig {
     /// Capacity that you have already paid for. It is used before the model's other endpoints, which get what it rejects.
     #[serde(default)]
     pub provisioned: bool,
+    /// From 0 to 31. The endpoint gets requests only while all of its model with a lower number fail, are throttled or are full.
+    #[serde(default)]
+    pub standby: u8,
     /// Maximum concurrent requests per edge. Default: adaptive.
     pub max_concurrency: Option<u32>,
     /// How long the provider's prompt cache lives after its last use.
@@ -142,6 +145,7 @@ impl EndpointConfig {
             tier: Tier::default(),
             drained: false,
             provisioned: false,
+            standby: 0,
             max_concurrency: None,
             cache_lifetime: usual_cache_lifetime(),
             implicit_caching: false,
@@ -205,6 +209,9 @@ impl Validator<'_> {
         if let Some(max_input) = raw.max_input.filter(|tokens| !(1..=raw.context_length).contains(tokens)) {
             let message = format!("{max_input} input tokens in a context of {}", raw.context_length);
             self.error(place.get("max_input"), message, "use 1 up to `context_length`, or leave it out");
+        }
+        if raw.standby > MAX_STANDBY {
+            self.error(place.get("standby"), "too many levels of standbys", format!("use 0 to {MAX_STANDBY}"));
         }
         if raw.max_concurrency == Some(0) {
             self.error(place.get("max_concurrency"), "no request would be let through", "use `drained: true` to take an endpoint out");

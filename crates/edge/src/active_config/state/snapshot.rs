@@ -73,6 +73,7 @@ pub(super) fn spec_of(config: &MeshConfig, quirks: &[Arc<Quirks>]) -> SnapshotSp
         drained: endpoint.drained,
         pinned: endpoint.pinned,
         provisioned: endpoint.provisioned,
+        standby: endpoint.standby,
         is_aggregated: quirks.aggregator,
         is_of_author: infos.get(endpoint.provider.as_str()).is_some_and(|info| info.is_author_of(&endpoint.model)),
         is_preferred: preferred.contains(endpoint.provider.as_str()),

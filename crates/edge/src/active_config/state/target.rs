@@ -109,6 +109,7 @@ impl Target {
             drained: spec.drained,
             pinned: spec.pinned,
             provisioned: spec.provisioned,
+            standby: spec.standby,
             max_concurrency: spec.max_concurrency,
             cache_lifetime: spec.cache_lifetime,
             implicit_caching: self.implicit_caching,
