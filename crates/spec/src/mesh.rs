@@ -282,7 +282,7 @@ pub(crate) fn names_of(providers: &[ProviderConfig], models: &[ModelConfig]) -> 
             .map(|name| name.to_lowercase())
             .collect(),
         models: by_name,
-        servers: servers().map(|(slug, _)| slug.clone()).collect(),
+        servers: servers().filter(|(_, server)| !server.only_configured).map(|(slug, _)| slug.clone()).collect(),
         discovered: servers().flat_map(|(_, server)| &server.models).map(|(_, slug)| slug.clone()).collect(),
         vendors: providers.iter().filter_map(|one| Some((one.info.slug.clone(), &*one.info.built_in()?.info.slug))).collect(),
         data_policies: providers.iter().map(|provider| (provider.info.slug.clone(), provider.data_policy())).collect(),

@@ -54,8 +54,8 @@ impl Server {
 
     /// Whether `slug` may be one of its models although it is not known, because the server has not listed them since the start.
     pub(crate) fn may_have(&self, provider: &str, slug: &str) -> bool {
-        let is_own =
-            slug.split_once('/').is_some_and(|(author, _)| author == provider) || self.config.models.iter().any(|(_, own)| own == slug);
+        let has_prefix = !self.config.only_configured && slug.split_once('/').is_some_and(|(author, _)| author == provider);
+        let is_own = has_prefix || self.config.models.iter().any(|(_, own)| own == slug);
         is_own && !self.found.has_listed.load(Ordering::Relaxed)
     }
 
@@ -71,6 +71,9 @@ impl Server {
         let mut endpoint_names: HashSet<String> = mesh.endpoints.iter().map(|endpoint| endpoint.name.clone()).collect();
         for served in self.compiled.iter().filter(|served| !configured.contains(&served.name)) {
             let mapped = self.config.models.iter().find(|(name, _)| *name == served.name).map(|(_, slug)| slug.clone());
+            if mapped.is_none() && self.config.only_configured {
+                continue;
+            }
             let slug = mapped.unwrap_or_else(|| format!("{provider}/{}", served.own_name()));
             let name = format!("{slug}@{provider}");
             if mesh.models.iter().any(|model| model.aliases.contains(&slug)) || !endpoint_names.insert(name.clone()) {

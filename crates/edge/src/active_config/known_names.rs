@@ -101,7 +101,9 @@ impl KnownNames {
                 names.mcp_servers.push(slug.clone());
             }
             if let Some(server) = &provider.server {
-                names.servers.push(slug.clone());
+                if !server.only_configured {
+                    names.servers.push(slug.clone());
+                }
                 names.discoverable.extend(server.models.iter().map(|(_, slug)| slug.as_str().into()));
             }
             if provider.server.is_some() || !providers.contains_key(&*slug) {

@@ -60,6 +60,12 @@ def providers() -> Iterator[tuple[dict[str, str], list[Seen]]]:
     seen: list[Seen] = []
 
     class Handler(loopback.Http10Handler):
+        def do_GET(self) -> None:
+            if self.path.endswith("/v1/models"):
+                self.respond({"object": "list", "data": [{"id": "not-in-the-file", "object": "model"}]})
+            else:
+                self.respond({}, 404)
+
         def do_POST(self) -> None:
             body = self.read_json()
             credential = next((self.headers[name] for name in ["x-api-key", "x-goog-api-key", "authorization"] if name in self.headers), "")

@@ -443,3 +443,37 @@ def test_ollamas_own_fields_keep_their_meaning_or_are_named(world, params, extra
     written = config["endpoints"][0].get("extra_body", {})
     assert (json.loads(written) if isinstance(written, str) else written) == extra_body
     assert finding is None or finding in findings
+
+
+def deployments(*params, rest=""):
+    """A file in which the name `chat` has a deployment with each of these `litellm_params`."""
+    listed = "".join(f"  - {{model_name: chat, litellm_params: {{{one}}}}}\n" for one in params)
+    return f"model_list:\n{listed}general_settings: {{master_key: {MASTER_KEY}}}\n{rest}"
+
+
+@pytest.mark.parametrize(
+    ("model", "base", "is_server", "cancels", "is_trusted"),
+    [
+        ("hosted_vllm/m", "http://vllm.ml:8000/v1", True, None, True),
+        ("ollama_chat/m", "http://10.0.0.7:11434", True, None, True),
+        ("hosted_vllm/m", "https://gpus.example.com/v1", True, None, False),
+        ("ollama/m", "https://ollama.com", False, None, None),
+        ("openai/m", "https://llm.corp/v1", False, True, None),
+        ("openai/m", "https://reseller.example.com/v1", False, None, None),
+        ("litellm_proxy/m", "http://litellm:4000", False, None, None),
+    ],
+)
+def test_an_own_server_is_marked_as_one(world, model, base, is_server, cancels, is_trusted):
+    result, _ = world.imported(deployments(f"model: {model}, api_base: '{base}', input_cost_per_token: 1e-7"))
+    [provider] = result["providers"].values()
+    assert ("server" in provider, provider.get("cancels_billing")) == (is_server, cancels)
+    assert not is_server or ("data_policy" not in result["endpoints"][0]) == is_trusted
+
+
+def test_an_own_server_serves_only_the_models_of_the_file(world):
+    world.imported(deployments("model: hosted_vllm/m, api_base: os.environ/OWN_BASE"))
+    with serving(world.result, world.environment) as url:
+        assert [chat(url, MASTER_KEY, name).status for name in ("chat", "vllm/not-in-the-file")] == [200, 400]
+    world.result.write_text(world.result.read_text().replace("only_configured: true", "only_configured: false"))
+    with serving(world.result, world.environment) as url:
+        assert chat(url, MASTER_KEY, "vllm/not-in-the-file").status == 200

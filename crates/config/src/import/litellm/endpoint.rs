@@ -135,6 +135,9 @@ impl<'a> Deployment<'_, 'a> {
         if account.is_foreign && account.vendor != "openai" && !tidegate_catalog::may_train(account.vendor) {
             endpoint["data_policy"] = json!({ "trains": true });
         }
+        if account.is_public_server {
+            endpoint["data_policy"] = json!({ "trains": true, "retains": true });
+        }
         self.price(&mut endpoint, output, account.reports_cost())?;
         endpoint["extra_body"] = self.extra_body(account)?.into();
         self.limit(&mut endpoint, known, output)?;

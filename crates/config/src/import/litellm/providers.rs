@@ -29,6 +29,8 @@ pub(super) struct Account {
     pub(super) upstream: String,
     /// The address is not the vendor's, so nothing is known of its data policy.
     pub(super) is_foreign: bool,
+    /// It is a `server` at an address that may be another company's.
+    pub(super) is_public_server: bool,
     /// The model as LiteLLM's price list names it.
     pub(super) listed_name: String,
     /// For `model: "*"`, what clients write in front of this vendor's models.
@@ -166,6 +168,7 @@ impl<'c, 'a> Params<'c, 'a> {
             region: None,
             upstream: upstream.to_owned(),
             is_foreign: false,
+            is_public_server: false,
             listed_name: format!("{prefix}/{upstream}"),
             wildcard_prefix: None,
             name: vendor.to_owned(),
@@ -200,8 +203,9 @@ impl<'c, 'a> Params<'c, 'a> {
             // `openai/` with another address means the dialect, not OpenAI's quirks and APIs.
             if account.is_foreign && vendor == "openai" {
                 settings["inherits"] = Value::Null;
-                account.name = host;
+                account.name.clone_from(&host);
             }
+            own_server(prefix, &host, account, settings);
         }
         let usual_key = match self.cx.variable(&format!("{stem}_API_KEY")) {
             None if account.is_own_server() => Some("none".to_owned()),
@@ -303,6 +307,34 @@ impl<'c, 'a> Params<'c, 'a> {
     }
 }
 
+/// Marks the provider as the operator's own, so that a generation ends when its client leaves.
+fn own_server(prefix: &str, host: &str, account: &mut Account, settings: &mut Value) {
+    // Vendors are not called without TLS, so such a name is internal whatever its form, as `vllm.ml` is in a cluster.
+    let is_private = is_private(host) || settings["allow_plain_http"] == true;
+    if account.is_own_server() && host != OLLAMA_CLOUD {
+        // LiteLLM serves only the models in its file.
+        settings["server"] = json!({ "only_configured": true });
+        account.is_public_server = !is_private;
+    } else if is_private && account.vendor == "openai" && prefix != "litellm_proxy" {
+        // It may be a proxy to a vendor, so it does not get the data policy of a `server`.
+        settings["cancels_billing"] = true.into();
+    }
+}
+
+/// Whether only a private network has this host.
+fn is_private(host: &str) -> bool {
+    match host.trim_matches(['[', ']']).parse() {
+        // 100.64.0.0/10 is what Tailscale and some clusters use.
+        Ok(IpAddr::V4(ip)) => ip.is_loopback() || ip.is_private() || matches!(ip.octets(), [100, 64..128, ..]),
+        Ok(IpAddr::V6(ip)) => ip.is_loopback() || ip.is_unique_local(),
+        Err(_) => is_internal_name(host),
+    }
+}
+
+fn is_internal_name(host: &str) -> bool {
+    !host.contains('.') || [".local", ".internal", ".svc", ".lan", ".corp"].iter().any(|end| host.ends_with(end))
+}
+
 /// Sets `base_url` and permits it as LiteLLM did. Returns the host.
 pub(super) fn address(url: &str, settings: &mut Value) -> Result<String, String> {
     let uri = url.parse::<http::Uri>().ok().filter(|uri| uri.scheme().is_some() && !url.contains(['@', '?', '#']));
@@ -310,10 +342,9 @@ pub(super) fn address(url: &str, settings: &mut Value) -> Result<String, String>
     let ip = host.trim_matches(['[', ']']).parse::<IpAddr>().ok();
     let is_loopback = host == "localhost" || ip.is_some_and(|ip| ip.is_loopback());
     let is_plain = url.starts_with("http://");
-    let is_internal = !host.contains('.') || [".local", ".internal", ".svc", ".lan", ".corp"].iter().any(|end| host.ends_with(end));
     settings["base_url"] = url.trim_end_matches('/').into();
     settings["allow_plain_http"] = (is_plain && !is_loopback).into();
-    settings["allow_private_addresses"] = ((is_plain || is_internal || ip.is_some()) && !is_loopback).into();
+    settings["allow_private_addresses"] = ((is_plain || is_internal_name(host) || ip.is_some()) && !is_loopback).into();
     Ok(host.to_owned())
 }
 
@@ -356,6 +387,7 @@ pub(super) fn prefix_of(model: &str) -> Option<&'static str> {
     families.into_iter().find(|(_, starts)| starts.iter().any(|start| model.starts_with(start))).map(|(prefix, _)| prefix)
 }
 
+const OLLAMA_CLOUD: &str = "ollama.com";
 /// The prefixes of the vendors that need nothing but the API key in `PREFIX_API_KEY`.
 const BY_API_KEY: &str =
     "openai anthropic gemini xai mistral deepseek groq cerebras sambanova together_ai fireworks_ai deepinfra cohere perplexity";

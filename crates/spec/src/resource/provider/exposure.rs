@@ -146,6 +146,7 @@ fn destination(raw: &ProviderConfig) -> Destination {
         let ServerConfig {
             replicas,
             refresh: _,
+            only_configured: _,
             models: _,
             prices: _,
             region: _,

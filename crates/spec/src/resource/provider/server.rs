@@ -22,6 +22,8 @@ pub struct ServerConfig {
     /// How often replicas and models are discovered.
     #[default(Duration::from_secs(10))]
     pub refresh: Duration,
+    /// Serves only the models that `endpoints` and `models` name, and no others that the server lists.
+    pub only_configured: bool,
     /// Slugs for the server's model names. Default: `PROVIDER/NAME`. With the slug of a model that others serve too, they get what this server cannot take.
     #[serde(with = "As::<Named<String>>")]
     pub models: Vec<(String, String)>,

@@ -168,7 +168,9 @@ impl ProviderConfig {
     #[must_use]
     pub fn may_discover(&self, model: &str) -> bool {
         let is_own = model.split_once('/').is_some_and(|(author, _)| author == self.info.slug);
-        self.server.as_ref().is_some_and(|server| is_own || server.models.iter().any(|(_, slug)| slug == model))
+        self.server
+            .as_ref()
+            .is_some_and(|server| (is_own && !server.only_configured) || server.models.iter().any(|(_, slug)| slug == model))
     }
 }
 
