@@ -34,6 +34,7 @@ pub use provider::{
     ServiceConfig, ServiceKind, TokenExchange, UpstreamHttp,
 };
 pub use rules::{CacheMode, Rules};
+pub use tidegate_routing::MAX_STANDBY;
 
 /// Section of the file that holds a kind.
 pub fn section_of(kind: Kind) -> &'static str {

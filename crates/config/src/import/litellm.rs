@@ -141,13 +141,13 @@ impl<'a> Context<'a> {
 
     /// A number that is not negative.
     fn number(&self, node: &'a Node) -> Result<f64, String> {
-        let number = self.text(node)?.replace('_', "").parse::<f64>().ok().filter(|number| number.is_finite() && *number >= 0.0);
+        let number = self.text(node)?.trim().replace('_', "").parse::<f64>().ok().filter(|number| number.is_finite() && *number >= 0.0);
         number.ok_or_else(|| format!("`{}` is not a number of 0 or more", self.name_of(node)))
     }
 
     /// A boolean of YAML 1.1, which LiteLLM reads.
     fn flag(&self, node: &'a Node) -> Result<bool, String> {
-        match &*self.text(node)?.to_ascii_lowercase() {
+        match &*self.text(node)?.trim().to_ascii_lowercase() {
             "true" | "yes" | "on" => Ok(true),
             "false" | "no" | "off" => Ok(false),
             _ => Err(format!("`{}` is neither `true` nor `false`", self.name_of(node))),

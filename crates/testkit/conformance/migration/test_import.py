@@ -477,3 +477,17 @@ def test_an_own_server_serves_only_the_models_of_the_file(world):
     world.result.write_text(world.result.read_text().replace("only_configured: true", "only_configured: false"))
     with serving(world.result, world.environment) as url:
         assert chat(url, MASTER_KEY, "vllm/not-in-the-file").status == 200
+
+
+def test_a_standby_serves_only_when_the_first_choice_fails(world):
+    own = "api_base: os.environ/OWN_BASE, api_key: none"
+    dear = f"{own}, input_cost_per_token: 1e-5, output_cost_per_token: 1e-5"
+    standbys = [f"model: openai/unordered, {own}", f"model: openai/second, {dear}, order: '20 '"]
+    for first, serves in [("first", "first"), ("always-down", "second")]:
+        result, _ = world.imported(deployments(*standbys, f"model: openai/{first}, {dear}, order: 10", rest="router_settings: {num_retries: 0}"))
+        assert [endpoint.get("standby", 0) for endpoint in result["endpoints"]] == [2, 1, 0]
+        with serving(world.result, world.environment) as url:
+            for number in range(10):
+                assert chat(url, MASTER_KEY, "chat", f"Question {number}").status == 200
+                assert world.seen[-1].body["model"] == serves
+        world.result.unlink()

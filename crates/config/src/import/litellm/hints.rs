@@ -50,7 +50,7 @@ pub(super) fn known(key: &str) -> Option<(ImportOutcome, &'static str)> {
             return Some((ImportOutcome::Todo, "the values were not copied; set the variables that `tidegate check` asks for"));
         }
         "enable_jwt_auth" | "litellm_jwtauth" => return Some((ImportOutcome::Todo, "configure `issuers`; see docs/guides/sign-in.md")),
-        "rpm" | "tpm" | "itpm" | "otpm" | "weight" | "order" => {
+        "rpm" | "tpm" | "itpm" | "otpm" | "weight" => {
             "endpoints are chosen by price, health and rate-limit headers; see docs/guides/routing.md"
         }
         "allowed_fails"

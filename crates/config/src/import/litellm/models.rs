@@ -12,6 +12,7 @@ use super::{Context, has, hints, numbered, without_empty};
 use crate::import::ImportOutcome;
 use tidegate_spec::catalog::model_of;
 use tidegate_spec::document::Node;
+use tidegate_spec::resource::MAX_STANDBY;
 
 /// The models of the result.
 #[derive(Default)]
@@ -33,7 +34,26 @@ pub(super) struct Group {
     default_parameters: Value,
     /// Until the slug is chosen, their `model` is the catalog's, if it has one.
     endpoints: Vec<Value>,
+    /// LiteLLM's `order` of each endpoint.
+    orders: Vec<u64>,
     access_groups: BTreeSet<String>,
+}
+
+impl Group {
+    /// How many levels of standbys follow the first choice.
+    pub(super) fn standbys(&self) -> usize {
+        self.orders.iter().collect::<BTreeSet<_>>().len().saturating_sub(1)
+    }
+
+    fn mark_standbys(&mut self) {
+        let levels: Vec<u64> = self.orders.iter().copied().collect::<BTreeSet<_>>().into_iter().collect();
+        for (endpoint, order) in self.endpoints.iter_mut().zip(&self.orders) {
+            let level = levels.partition_point(|other| other < order);
+            if level > 0 {
+                endpoint["standby"] = level.min(MAX_STANDBY.into()).into();
+            }
+        }
+    }
 }
 
 /// An item of `model_list`.
@@ -60,6 +80,9 @@ impl Models {
             }
         }
         models.choose_slugs(owners.into_keys().collect());
+        for group in models.groups.values_mut() {
+            group.mark_standbys();
+        }
         let in_deployments = |key| cx.source.list(&cx.source.root, "model_list").iter().filter_map(move |node| node.get(key));
         let described = in_deployments("model_info").flat_map(|info| cx.source.rest(info)).filter(|(key, _)| hints::known(key).is_none());
         let in_params = in_deployments("litellm_params").flat_map(|own| cx.source.rest(own)).filter(|(key, _)| hints::is_descriptive(key));
@@ -173,6 +196,8 @@ impl<'c, 'a> Deployment<'c, 'a> {
             self.note(ImportOutcome::Todo, &format!("has default parameters that were left out: {problem}"));
             json!({})
         });
+        // LiteLLM uses a deployment without an `order` only when none with one is left.
+        let order = self.setting("order").map(|node| self.cx.number(node)).transpose()?.map_or(u64::MAX, |order| order as u64);
         let mut accounts = self.params.accounts()?;
         for account in accounts.iter_mut().filter(|account| account.vendor == "fireworks" && !account.upstream.starts_with("accounts/")) {
             account.upstream.insert_str(0, "accounts/fireworks/models/");
@@ -235,6 +260,7 @@ impl<'c, 'a> Deployment<'c, 'a> {
             }
             endpoint["provider"] = provider.into();
             group.endpoints.push(endpoint);
+            group.orders.push(order);
             group.access_groups.extend(access_groups.iter().filter_map(Node::text).map(str::to_owned));
         }
         // Other APIs take restrictions such as `guardrailConfig` here too, so each field is reported by its name.

@@ -25,7 +25,7 @@ pub(super) fn defaults(cx: &Context<'_>, models: &mut Models) -> Value {
     }
     // LiteLLM counts retries per model, and Tidegate attempts per request.
     let retries = cx.setting(ROUTER, "num_retries");
-    let longest = models.groups.values().map(|group| group.fallbacks.len()).max().unwrap_or(0);
+    let longest = models.groups.values().map(|group| group.fallbacks.len() + group.standbys()).max().unwrap_or(0);
     let attempts = (cx.or_note(retries, Context::number).unwrap_or(2.0) as usize).saturating_add(1 + longest).min(10);
     if retries.is_some() || longest > 0 {
         defaults["max_attempts"] = attempts.into();
