@@ -491,3 +491,13 @@ def test_a_standby_serves_only_when_the_first_choice_fails(world):
                 assert chat(url, MASTER_KEY, "chat", f"Question {number}").status == 200
                 assert world.seen[-1].body["model"] == serves
         world.result.unlink()
+
+
+@pytest.mark.parametrize(
+    ("types", "is_cached"),
+    [("[embedding, aembedding, arerank]", False), ("[]", False), ("[acompletion]", True), ("'aembedding, acompletion'", True), ("null", True)],
+)
+def test_chat_is_cached_only_where_it_was(world, types, is_cached):
+    result, findings = world.imported(MODEL + f"litellm_settings: {{cache: true, cache_params: {{supported_call_types: {types}}}}}\n")
+    assert (result["defaults"].get("rules", {}).get("cache") == "always") == is_cached
+    assert ("`supported_call_types` lacks chat" in findings) != is_cached

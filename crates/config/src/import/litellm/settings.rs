@@ -41,14 +41,18 @@ pub(super) fn defaults(cx: &Context<'_>, models: &mut Models) -> Value {
     if let Some(node) = cache.filter(|_| cx.or_note(cache, Context::flag) == Some(true)) {
         let parameter = |key: &str| cx.source.root.get("litellm_settings")?.get("cache_params")?.get(key);
         let is_opt_in = parameter("mode").and_then(Node::text) == Some("default_off");
-        let is_unused = parameter("supported_call_types").is_some_and(|types| types.items().is_empty());
-        if is_opt_in || is_unused {
+        let call_types = parameter("supported_call_types").filter(|types| !types.is_null());
+        if is_opt_in {
             cx.source.note(node, ImportOutcome::Changed, "responses are cached only for requests with `X-OpenRouter-Cache: true`");
+        } else if let Some(types) = call_types.filter(|types| !includes_chat(types)) {
+            let message = "`supported_call_types` lacks chat, so only requests with `X-OpenRouter-Cache: true` are cached; \
+                           give API keys for embeddings `rules.cache: always`";
+            cx.source.note(types, ImportOutcome::Changed, message);
         } else {
             cx.source.note(
                 node,
                 ImportOutcome::Changed,
-                "`cache` became `cache: always`, which matches exactly and is not shared between tenants",
+                "`cache` became `cache: always`, which covers all APIs, matches exactly and is not shared between tenants",
             );
             defaults["rules"]["cache"] = "always".into();
         }
@@ -60,6 +64,12 @@ pub(super) fn defaults(cx: &Context<'_>, models: &mut Models) -> Value {
         }
     }
     defaults
+}
+
+/// Whether `supported_call_types` has the one under which LiteLLM's proxy caches chat completions.
+fn includes_chat(types: &Node) -> bool {
+    let texts = types.items().iter().chain([types]).filter_map(Node::text);
+    texts.flat_map(|text| text.split(',')).any(|name| name.trim() == "acompletion")
 }
 
 /// The section `routing`. LiteLLM's timeout limits silence, and not a stream that flows.
