@@ -501,3 +501,23 @@ def test_chat_is_cached_only_where_it_was(world, types, is_cached):
     result, findings = world.imported(MODEL + f"litellm_settings: {{cache: true, cache_params: {{supported_call_types: {types}}}}}\n")
     assert (result["defaults"].get("rules", {}).get("cache") == "always") == is_cached
     assert ("`supported_call_types` lacks chat" in findings) != is_cached
+
+
+@pytest.mark.parametrize(
+    ("name", "model", "kind"),
+    [
+        ("a", "black-forest-labs/FLUX.1-schnell", "image"),
+        ("a", "Qwen/Qwen-Image", "image"),
+        ("a", "house, output_cost_per_image: 0.01", "image"),
+        ("a", "speaches-ai/Kokoro-82M-v1.0-ONNX", "speech"),
+        ("tts-1", "house", "speech"),
+        ("a", "nvidia/parakeet-tdt-0.6b-v3", "transcription"),
+        ("a", "faster_whisper", "transcription"),
+        ("image-describer", "house", None),
+        ("a", "house, input_cost_per_second: 0.0004", None),
+        ("tts-script-writer", "house, output_cost_per_token: 1e-6", None),
+    ],
+)
+def test_a_model_without_a_mode_keeps_its_kind(world, name, model, kind):
+    result, _ = world.imported(f"model_list: [{{model_name: {name}, litellm_params: {{api_base: 'http://gpu/v1', model: openai/{model}}}}}]")
+    assert [one.get("output_modalities") for one in result["models"].values()] == [kind and [kind]]

@@ -79,11 +79,9 @@ impl<'a> Deployment<'_, 'a> {
     /// The `output_modalities` of its model; null for text.
     pub(super) fn output(&self, account: &Account, known: &Known) -> Result<Value, String> {
         let mode = self.setting("mode").map(|node| self.cx.text(node)).transpose()?.or(known.in_price_list("mode").as_str());
-        let is_named = |word: &&str| known.upstream.split('/').any(|part| format!("-{part}").to_lowercase().contains(&format!("-{word}")));
-        let by_name = || MODES.into_iter().find(|(_, words, _)| words.iter().any(is_named)).map(|(mode, ..)| mode);
         let output = match (mode, &known.source) {
             (None, Source::Catalog(offer) | Source::Elsewhere(offer)) => offer.output_modalities.clone(),
-            _ => match mode.or_else(by_name) {
+            _ => match mode.or_else(|| self.likely_mode(known)) {
                 None | Some("chat" | "responses" | "completion") => Value::Null,
                 Some(mode) => {
                     let output = MODES.into_iter().find(|(known, ..)| *known == mode).and_then(|(.., output)| output);
@@ -100,6 +98,26 @@ impl<'a> Deployment<'_, 'a> {
             return Err(format!("`{}` is not a provider of images or audio; see docs/guides/images-audio.md", account.vendor));
         }
         Ok(output)
+    }
+
+    /// LiteLLM needs no `mode`, because the client's route decides. The model's name shows it, or else a price or the name that clients use.
+    fn likely_mode(&self, known: &Known) -> Option<&'static str> {
+        let words = format!("-{}", known.upstream.to_lowercase().replace(['/', '_', ':', ' '], "-"));
+        let by_model = MODES.into_iter().find(|(_, starts, _)| starts.iter().any(|start| words.contains(&format!("-{start}"))));
+        if let Some((mode, ..)) = by_model {
+            return Some(mode);
+        }
+
+        // Chat models can have prices per image or character too.
+        if self.has_setting("output_cost_per_token") || self.has_setting("output_cost_per_character") {
+            return None;
+        }
+        let name = self.name.to_lowercase();
+        let is_named = |word: &&str| name.split(|letter: char| !letter.is_ascii_alphanumeric()).any(|part| part == *word);
+        let is_shown = |prices: &[&str], words: &[&str]| prices.iter().any(|price| self.has_setting(price)) || words.iter().any(is_named);
+        let (mode, ..) = MEDIA_HINTS.into_iter().find(|(_, prices, words)| is_shown(prices, words))?;
+        self.note(ImportOutcome::Changed, &format!("has no `mode`, and is taken for `{mode}`: add `mode: chat` if it is a chat model"));
+        Some(mode)
     }
 
     pub(super) fn endpoint(&self, account: &Account, known: &Known, output: &Value, catalog: &mut Catalog) -> Result<Value, String> {
@@ -298,11 +316,49 @@ const MODES: [(&str, &[&str], Option<&str>); 9] = [
     ("video_generation", &["sora", "veo"], None),
     ("rerank", &["rerank"], Some("rerank")),
     ("embedding", &["embed", "bge-", "gte-", "e5-", "minilm", "mpnet"], Some("embeddings")),
-    ("image_generation", &["dall-e", "gpt-image", "imagen"], Some("image")),
+    ("image_generation", IMAGE_MODELS, Some("image")),
     ("image_edit", &[], Some("image")),
-    ("audio_speech", &["tts"], Some("speech")),
-    ("audio_transcription", &["whisper", "transcribe"], Some("transcription")),
+    ("audio_speech", &["tts", "xtts", "kokoro", "chatterbox", "cosyvoice", "speecht5", "piper-", "eleven-", "fish-speech"], Some("speech")),
+    (
+        "audio_transcription",
+        &["whisper", "transcribe", "asr", "stt", "parakeet", "sensevoice", "paraformer", "wav2vec"],
+        Some("transcription"),
+    ),
     ("moderation", &["moderation"], Some("moderation")),
+];
+/// A bare `image` is not among them: Gemini's chat models that draw have it too.
+const IMAGE_MODELS: &[&str] = &[
+    "dall-e",
+    "gpt-image",
+    "chatgpt-image",
+    "imagen",
+    "flux",
+    "stable-diffusion",
+    "stable-image",
+    "sdxl",
+    "sd3",
+    "sd-turbo",
+    "qwen-image",
+    "z-image",
+    "glm-image",
+    "grok-2-image",
+    "imagine-image",
+    "hidream",
+    "seedream",
+    "cogview",
+    "recraft",
+    "ideogram",
+];
+/// LiteLLM's mode, the prices that only its models have, and whole words in a `model_name` of theirs. In the names of chat models, `image` means vision.
+const MEDIA_HINTS: [(&str, &[&str], &[&str]); 3] = [
+    (
+        "image_generation",
+        &["output_cost_per_image", "output_cost_per_pixel", "input_cost_per_pixel"],
+        &["dall", "dalle", "flux", "sdxl", "imagegen"],
+    ),
+    ("audio_speech", &["input_cost_per_character"], &["tts"]),
+    // A price per second is also how a GPU for chat is charged.
+    ("audio_transcription", &[], &["whisper", "stt", "asr"]),
 ];
 const PRICES: [(&str, &str); 14] = [
     ("input_cost_per_token", "prompt"),

@@ -60,7 +60,7 @@ impl Group {
 pub(super) struct Deployment<'c, 'a> {
     pub(super) cx: &'c Context<'a>,
     node: &'a Node,
-    name: &'a str,
+    pub(super) name: &'a str,
     pub(super) params: Params<'c, 'a>,
     pub(super) info: Option<&'a Node>,
 }
@@ -308,6 +308,11 @@ impl<'c, 'a> Deployment<'c, 'a> {
     pub(super) fn setting(&self, key: &str) -> Option<&'a Node> {
         let of_info = self.info.and_then(|info| self.cx.source.take(info, key));
         self.params.take(key).or(of_info)
+    }
+
+    /// Unlike [`Self::setting`], this leaves it to be reported.
+    pub(super) fn has_setting(&self, key: &str) -> bool {
+        self.params.layers().chain(self.info).any(|layer| has(layer, key))
     }
 
     pub(super) fn note(&self, outcome: ImportOutcome, text: &str) {
