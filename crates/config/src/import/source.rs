@@ -23,16 +23,14 @@ impl Source {
     pub(super) fn read(main: &Text, include: &dyn Fn(&str) -> Result<Text, String>) -> Result<Source, String> {
         let root = Node::new(Span::nowhere(), Value::Sequence(Box::default()));
         let mut source = Source { root, files: Vec::new(), taken: RefCell::default(), findings: RefCell::default() };
-        let outer = source.parse(&embedded::document(main)?)?;
+        let mut outer = source.parse(&embedded::document(main)?)?;
+        if !embedded::is_found(&outer)
+            && let Some(values) = source.unwrap(&main.name, &outer, &embedded::find_wrapped(&outer))?
+        {
+            outer = values;
+        }
         let found = embedded::find(&outer);
-        let mut root = match &found[..] {
-            [] => outer.clone(),
-            [one] => source.unwrap(one)?,
-            [first, second, ..] => {
-                let paths = [first, second].map(|one| outer.path_of(one.node));
-                return Err(format!("{}: `{}` and `{}` are both configurations: import one at a time", main.name, paths[0], paths[1]));
-            }
-        };
+        let mut root = source.unwrap(&main.name, &outer, &found)?.unwrap_or_else(|| outer.clone());
         if root.get("include").is_some_and(|list| list.text().is_some() && !list.is_null()) {
             return Err(format!("{}: `include` must be a list of files", main.name));
         }
@@ -59,17 +57,30 @@ impl Source {
         Ok(Source { root, ..source })
     }
 
-    fn unwrap(&mut self, found: &Found<'_>) -> Result<Node, String> {
+    /// The only one of the values that were `found` in `outer`.
+    fn unwrap(&mut self, file: &str, outer: &Node, found: &[Found<'_>]) -> Result<Option<Node>, String> {
+        let found = match found {
+            [] => return Ok(None),
+            [one] => one,
+            [first, second, ..] => {
+                let [first, second] = [first, second].map(|one| outer.path_of(one.node));
+                return Err(format!("{file}: `{first}` and `{second}` are both configurations: import one at a time"));
+            }
+        };
         let message = format!("only `{}` is imported: secrets and settings of the deployment around it are not", found.key);
         self.note(found.node, ImportOutcome::Changed, message);
-        self.parse_value(found.node)
+        self.parse_value(found.node).map(Some)
     }
 
     /// A value that is a mapping, or has one as text.
     fn parse_value(&mut self, node: &Node) -> Result<Node, String> {
         let Some(text) = node.text() else { return Ok(node.clone()) };
         let (name, line) = self.place(node.span);
-        self.parse(&embedded::at_line(name, line.saturating_sub(1), text))
+        let file = match embedded::decoded(text) {
+            Some(text) => Text { name: format!("{name}:{line} (decoded)"), text },
+            None => embedded::at_line(name, line.saturating_sub(1), text),
+        };
+        self.parse(&file)
     }
 
     fn parse(&mut self, file: &Text) -> Result<Node, String> {

@@ -1,5 +1,6 @@
 """`tidegate import litellm` and `tidegate keys import`, judged by what an edge does with the result."""
 
+import base64
 import json
 import re
 import textwrap
@@ -413,14 +414,23 @@ CONFIG_MAP = "apiVersion: v1\nkind: ConfigMap\ndata:\n  config.yaml: |\n" + text
         "replicaCount: 2\nproxy_config:\n" + textwrap.indent(ODD, "  "),
         CONFIG_MAP + "    include: [more.yaml]\n  more.yaml: |\n    router_settings: {num_retries: 2}\n",
         "data:\n  config.yaml: |\n    include: [models.yaml]\n    odd_section: {a: 1}\n  models.yaml: |\n" + textwrap.indent(MODEL, "    "),
+        "kind: Application\nspec:\n  source:\n    helm:\n      values: |\n        proxy_config:\n" + textwrap.indent(ODD, " " * 10),
     ],
-    ids=["config map", "manifests", "helm values", "included file", "included models"],
+    ids=["config map", "manifests", "helm values", "included file", "included models", "argo cd"],
 )
 def test_a_configuration_is_found_where_it_is_deployed(world, text):
     config, findings = world.imported(text)
     line = next(number for number, line in enumerate(text.splitlines(), 1) if "odd_section" in line)
     assert [endpoint["upstream_model"] for endpoint in config["endpoints"]] == ["gpt-4o"]
     assert re.search(f"config.yaml:{line}: .*odd_section", findings), findings
+
+
+@pytest.mark.parametrize(("inner", "line"), [(ODD, 4), ("proxy_config:\n" + textwrap.indent(ODD, "  "), 5)], ids=["file", "helm values"])
+def test_a_configuration_is_found_in_a_secret(world, inner, line):
+    secret = f"kind: Secret\ndata:\n  a.yaml: {base64.b64encode(inner.encode()).decode()}\n  password: aHVudGVyMg==\n"
+    config, findings = world.imported("kind: Service\n---\n" + secret)
+    assert [endpoint["upstream_model"] for endpoint in config["endpoints"]] == ["gpt-4o"]
+    assert f"config.yaml:5 (decoded):{line}: dropped: `odd_section`" in findings
 
 
 def test_two_configurations_in_one_file_are_rejected(world):
