@@ -18,6 +18,7 @@ mod error;
 mod faults;
 mod feature_level;
 mod final_records;
+mod float_noise;
 mod history;
 mod key_lifetime;
 mod keys;

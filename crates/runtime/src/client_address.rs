@@ -34,6 +34,7 @@ impl FromStr for AddressRange {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let help = "write an address or a CIDR range, such as `203.0.113.7`, `10.0.0.0/8` or `2001:db8::/32`";
+        let text = text.trim();
         let (address, length) = text.split_once('/').map_or((text, None), |(address, length)| (address, Some(length)));
         let invalid = || format!("not an address range\n{help}");
         let address: IpAddr = address.parse().map_err(|_| invalid())?;

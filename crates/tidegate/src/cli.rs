@@ -2,15 +2,17 @@
 
 mod days;
 pub(crate) mod help;
+mod list_item;
 
 use std::path::PathBuf;
 
-use clap::builder::{PossibleValuesParser, TypedValueParser};
+use clap::builder::{EnumValueParser, PossibleValuesParser, StringValueParser, TypedValueParser};
 use clap::{Args, Parser, Subcommand, ValueEnum, ValueHint};
 use secrecy::SecretString;
 use tidegate_runtime::logging::LogFormat;
 
 pub(crate) use self::days::Days;
+pub(crate) use self::list_item::ListItem;
 use crate::admin_client::{ControlPlane, LocalGateway};
 use crate::commands::apply::{ApplyArgs, DiffArgs, EdgesArgs, HistoryArgs, RollbackArgs};
 use crate::commands::ask::AskArgs;
@@ -223,7 +225,7 @@ pub(crate) struct EdgeArgs {
     #[arg(long, short, value_name = "FILE", env = "TIDEGATE_CONFIG", value_hint = ValueHint::FilePath)]
     pub(crate) config: PathBuf,
     /// Control nodes to use instead of `control.endpoints`. They supply providers, models, endpoints and keys.
-    #[arg(long, value_name = "URL", value_delimiter = ',')]
+    #[arg(long, value_name = "URL", value_parser = ListItem(StringValueParser::new()), value_delimiter = ',')]
     pub(crate) control: Vec<String>,
     /// Write the usage totals of a stopped standalone edge in the format of 0.6.0, and exit.
     #[arg(long)]
@@ -277,7 +279,7 @@ Example:
   tidegate catalog list --models '*/claude-sonnet-*' --providers amazon-bedrock,google-vertex")]
 pub(crate) struct CatalogListArgs {
     /// Only these providers, separated by commas.
-    #[arg(long, value_delimiter = ',', value_name = "A,B")]
+    #[arg(long, value_parser = ListItem(StringValueParser::new()), value_delimiter = ',', value_name = "A,B")]
     pub(crate) providers: Vec<String>,
     /// Only models whose slug matches, with `*` for anything.
     #[arg(long, value_name = "GLOB")]
@@ -332,7 +334,7 @@ pub(crate) struct ImportArgs {
     #[arg(value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub(crate) file: PathBuf,
     /// Only these providers (slugs of the list or of Tidegate), separated by commas.
-    #[arg(long, value_delimiter = ',', value_name = "A,B")]
+    #[arg(long, value_parser = ListItem(StringValueParser::new()), value_delimiter = ',', value_name = "A,B")]
     pub(crate) providers: Vec<String>,
     /// Only models whose slug matches, with `*` for anything.
     #[arg(long, value_name = "GLOB")]
@@ -426,7 +428,7 @@ Examples:
   tidegate usage --url http://edge-1:9090 --url http://edge-2:9090 --by organisation --period all --json")]
 pub(crate) struct UsageArgs {
     /// Dimensions to group by, separated by commas.
-    #[arg(long, value_enum, value_delimiter = ',', default_value = "model")]
+    #[arg(long, value_parser = ListItem(EnumValueParser::<UsageFacet>::new()), value_delimiter = ',', default_value = "model")]
     pub(crate) by: Vec<UsageFacet>,
     /// Length of a row's period.
     #[arg(long, value_enum, default_value = "day")]
@@ -598,5 +600,19 @@ mod tests {
     fn reports_also_take_their_days_as_from_and_to() {
         let parse = |flags| format!("{:?}", Cli::try_parse_from(format!("tidegate health {flags}").split(' ')).unwrap());
         assert_eq!(parse("--from=2026-11-01 --to=2026-11-02"), parse("--since=2026-11-01 --until=2026-11-02"));
+    }
+
+    #[test]
+    fn a_list_may_have_spaces_after_its_commas() {
+        for (command, list) in [
+            ("usage --by", "model, key"),
+            ("catalog list --providers", "openai, groq "),
+            ("keys create --name app --allowed-addresses", "10.0.0.0/8, 203.0.113.7"),
+        ] {
+            let parse = |list: &str| {
+                format!("{:?}", Cli::try_parse_from(["tidegate"].into_iter().chain(command.split(' ')).chain([list])).unwrap())
+            };
+            assert_eq!(parse(list), parse(&list.replace(' ', "")));
+        }
     }
 }

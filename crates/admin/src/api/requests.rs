@@ -4,6 +4,7 @@ mod cluster;
 mod configuration;
 mod keys;
 mod spend;
+mod typed;
 
 pub use cluster::*;
 pub use configuration::*;

@@ -105,7 +105,7 @@ impl TryFrom<UsageParameters> for UsageQuery {
         };
         let names = given(parameters.by);
         let default = if parameters.user.is_empty() { "model" } else { "user" };
-        let names = || names.as_deref().unwrap_or(default).split(',');
+        let names = || names.as_deref().unwrap_or(default).split(',').map(str::trim);
         let by = names().filter(|name| *name != "person").map(facet).collect::<Result<_, _>>()?;
         let by_person = names().any(|name| name == "person");
         let period = match parameters.period.as_str() {

@@ -25,6 +25,8 @@ pub(super) async fn add(admin: Admin, Write(context, body): Write<NewCreditEntry
     let NewCreditEntry { organisation, id, amount_usd, note, ends_prepayment, .. } = body;
     let micro_dollars = if ends_prepayment && amount_usd.is_null() { 0 } else { micro_dollars(&amount_usd)? };
     let state = admin.read(context.consistency).await?;
+    let organisation = organisation.trim().to_owned();
+    let id = state.credit_entries().spelling_of(&organisation, &id).to_owned();
     let is_new = state.get(Kind::Organisation, &organisation).is_some() && state.credit_entries().get(&organisation, &id).is_none();
     let begins = is_new && micro_dollars > 0 && !state.is_prepaid(&organisation);
     if begins {
@@ -64,7 +66,7 @@ async fn charged_ever(admin: &Admin, organisation: &str) -> Result<Money> {
 }
 
 fn micro_dollars(amount: &Value) -> Result<i64> {
-    let text = amount.as_str().map_or_else(|| amount.to_string(), str::to_owned);
+    let text = amount.as_str().map_or_else(|| amount.to_string(), |text| text.trim().to_owned());
     let (sign, digits) = text.strip_prefix('-').map_or((1, &*text), |digits| (-1, digits));
     let picodollars = Money::parse_usd(digits).ok().map(Money::picodollars).filter(|amount| *amount > 0 && amount % 1_000_000 == 0);
     picodollars.and_then(|amount| i64::try_from(sign * amount / 1_000_000).ok()).ok_or_else(|| {

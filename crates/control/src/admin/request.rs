@@ -14,7 +14,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use tidegate_admin::{AdminError, Client, Principal, Query, Result, flag, openapi, read_body};
 
-use super::Admin;
+use super::{Admin, float_noise};
 
 impl FromRequestParts<Admin> for Admin {
     type Rejection = Infallible;
@@ -130,7 +130,7 @@ impl<S: Send + Sync, B: WriteBody> FromRequest<S> for Write<B> {
 
     async fn from_request(request: Request, _: &S) -> Result<Self> {
         let (context, body) = WriteContext::read(request).await?;
-        Ok(Write(context, B::parse(body)?))
+        Ok(Write(context, B::parse(float_noise::remove(body))?))
     }
 }
 

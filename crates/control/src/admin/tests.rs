@@ -244,6 +244,27 @@ async fn a_stored_empty_restriction_does_not_prevent_other_changes() {
 }
 
 #[tokio::test]
+async fn a_payment_is_read_as_a_webhook_writes_it_and_paid_once() {
+    let api = Api::start().await;
+    let organization = json!({ "kind": "organisation", "name": "acme", "spec": {} });
+    let (status, body) = api.post("/apply", OPERATOR, json!({ "upserts": [organization], "reason": "a test" })).await;
+    assert_eq!(status, StatusCode::OK, "{body}");
+    for (id, is_replayed) in
+        [(json!(1042), false), (json!("1042"), true), (json!(" 1042 "), true), (json!("1043 "), false), (json!(1043), true)]
+    {
+        let payment = json!({ "organisation": "acme", "id": id, "amount_usd": 19.990_000_000_000_002, "note": null, "reason": "a test" });
+        let (status, added) = api.post("/credits/entries", OPERATOR, payment).await;
+        assert_eq!(status, StatusCode::OK, "{added}");
+        assert_eq!(added["replayed"], is_replayed, "{id}");
+        assert_eq!(added["entry"]["amount_usd"], "19.99");
+    }
+    for (id, amount) in [(json!(" "), json!(5)), (json!(10.5), json!(5)), (json!("new"), json!(0.123_456_7))] {
+        let payment = json!({ "organisation": "acme", "id": id, "amount_usd": amount, "reason": "a test" });
+        assert!(api.post("/credits/entries", OPERATOR, payment).await.0.is_client_error(), "{id} {amount}");
+    }
+}
+
+#[tokio::test]
 async fn roles_are_needed_and_so_is_a_reason() {
     let api = Api::start().await;
     let change = json!({ "upserts": [model("a/b", json!({}))], "reason": "r" });

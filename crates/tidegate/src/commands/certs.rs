@@ -6,12 +6,14 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
+use clap::builder::StringValueParser;
 use clap::{Args, Subcommand, ValueEnum, ValueHint};
 use tidegate_runtime::Clock;
 use tidegate_runtime::dev_ca::{Issued, LeafOptions, MeshCa, MeshCaError};
 use tidegate_runtime::mesh::{MeshName, Role};
 use tidegate_runtime::tls::{CertificateDescription, describe};
 
+use crate::cli::ListItem;
 use crate::output::Output;
 
 /// `tidegate certs …`.
@@ -44,7 +46,7 @@ pub(crate) struct DevCertsArgs {
     #[arg(long, value_name = "DOMAIN", default_value = DEFAULT_TRUST)]
     trust: String,
     /// Regions, separated by commas.
-    #[arg(long, value_delimiter = ',', value_name = "A,B", default_value = "eu,us")]
+    #[arg(long, value_parser = ListItem(StringValueParser::new()), value_delimiter = ',', value_name = "A,B", default_value = "eu,us")]
     regions: Vec<String>,
     /// Total number of control nodes, spread over the regions.
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=MOST_MEMBERS))]

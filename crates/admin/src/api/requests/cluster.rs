@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 pub struct Init {
     pub cluster_id: String,
     /// The reason for the change, for the audit log.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "super::typed::or_default")]
     pub reason: String,
 }
 
@@ -19,7 +19,7 @@ pub struct Join {
     #[serde(default)]
     pub peers: Vec<String>,
     /// The reason for the change, for the audit log.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "super::typed::or_default")]
     pub reason: String,
 }
 
@@ -28,7 +28,7 @@ pub struct Join {
 pub struct MemberId {
     pub id: u64,
     /// The reason for the change, for the audit log.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "super::typed::or_default")]
     pub reason: String,
 }
 
@@ -38,7 +38,7 @@ pub struct Replace {
     pub old: u64,
     pub new: u64,
     /// The reason for the change, for the audit log.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "super::typed::or_default")]
     pub reason: String,
 }
 
@@ -47,7 +47,7 @@ pub struct Replace {
 pub struct Transfer {
     pub to: Option<u64>,
     /// The reason for the change, for the audit log.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "super::typed::or_default")]
     pub reason: String,
 }
 
@@ -60,7 +60,7 @@ pub struct Finalize {
     #[serde(default)]
     pub dry_run: bool,
     /// The reason for the change, for the audit log.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "super::typed::or_default")]
     pub reason: String,
 }
 
@@ -69,7 +69,7 @@ pub struct Finalize {
 pub struct RemoveRegion {
     pub region: String,
     /// The reason for the change, for the audit log.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "super::typed::or_default")]
     pub reason: String,
 }
 
@@ -82,7 +82,7 @@ pub struct Recover {
     #[serde(default)]
     pub confirm: bool,
     /// The reason for the change, for the audit log.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "super::typed::or_default")]
     pub reason: String,
 }
 
@@ -96,6 +96,6 @@ pub struct Rejoin {
     #[serde(default)]
     pub discard_other_recovery: bool,
     /// The reason for the change, for the audit log.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "super::typed::or_default")]
     pub reason: String,
 }

@@ -18,7 +18,7 @@ pub struct RollbackRequest {
     #[serde(default)]
     pub dry_run: bool,
     /// The reason for the change, for the audit log.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "super::typed::or_default")]
     pub reason: String,
 }
 
@@ -32,7 +32,7 @@ pub struct Accept {
     /// In place of the provider's usual address.
     pub base_url: Option<String>,
     /// The reason for the change, for the audit log.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "super::typed::or_default")]
     pub reason: String,
 }
 
@@ -45,7 +45,7 @@ pub struct NewCredential {
     #[serde(serialize_with = "expose")]
     pub secret: SecretString,
     /// The reason for the change, for the audit log.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "super::typed::or_default")]
     pub reason: String,
 }
 
@@ -54,7 +54,7 @@ pub struct NewCredential {
 pub struct Rewrap {
     pub credentials: Vec<Rewrapped>,
     /// The reason for the change, for the audit log.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "super::typed::or_default")]
     pub reason: String,
 }
 
@@ -87,7 +87,7 @@ pub struct NewOverride {
     /// The same, from now on.
     pub expires_in_seconds: Option<u64>,
     /// The reason for the change, for the audit log.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "super::typed::or_default")]
     pub reason: String,
 }
 

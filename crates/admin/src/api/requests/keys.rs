@@ -32,7 +32,7 @@ pub struct NewKey {
     #[serde(default, deserialize_with = "not_null")]
     pub policy: Option<Value>,
     /// The reason for the change, for the audit log.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "super::typed::or_default")]
     pub reason: String,
 }
 
@@ -51,7 +51,7 @@ pub struct Edit {
     /// The `revision` of the key that the change was decided on.
     pub expected_revision: Option<u64>,
     /// The reason for the change, for the audit log.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "super::typed::or_default")]
     pub reason: String,
 }
 
@@ -64,7 +64,7 @@ pub struct Rotate {
     #[serde(default)]
     pub env: Env,
     /// The reason for the change, for the audit log.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "super::typed::or_default")]
     pub reason: String,
 }
 
@@ -75,7 +75,7 @@ pub struct Revoke {
     #[serde(default)]
     pub kill_streams: bool,
     /// The reason for the change, for the audit log.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "super::typed::or_default")]
     pub reason: String,
 }
 
@@ -115,7 +115,7 @@ pub struct Reinstate {
     pub expires_at: Option<u64>,
     pub policy: Option<Value>,
     /// The reason for the change, for the audit log.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "super::typed::or_default")]
     pub reason: String,
 }
 

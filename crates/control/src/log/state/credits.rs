@@ -39,6 +39,13 @@ impl CreditEntries {
         self.by_id.get(&(Arc::from(organisation), Box::from(id))).map(|entry| &**entry)
     }
 
+    /// The ID under which a payment is or will be stored: without the spaces around it, unless an older release has stored it with some.
+    pub fn spelling_of<'a>(&'a self, organisation: &str, id: &'a str) -> &'a str {
+        let trimmed = id.trim();
+        let known = self.get(organisation, id).or_else(|| self.of(organisation).find(|entry| entry.id.trim() == trimmed));
+        known.map_or(trimmed, |entry| &entry.id)
+    }
+
     /// The log index of the newest entry; 0 without any.
     pub fn last_index(&self) -> u64 {
         self.last_index
