@@ -17,7 +17,7 @@ pub(crate) struct Days {
     /// First day, such as 2026-11-15.
     #[arg(long, alias = "from", value_name = "DAY")]
     pub(crate) since: Option<String>,
-    /// Last day.
+    /// Last day. A timestamp such as 2026-11-16T00:00:00Z is the end instead.
     #[arg(long, alias = "to", value_name = "DAY")]
     pub(crate) until: Option<String>,
 }
@@ -35,11 +35,11 @@ impl Days {
             return Ok((Some(number_of(first)), Some(number_of(first + Months::new(1)))));
         }
         let first = self.since.as_deref().map(day).transpose()?;
-        let last = self.until.as_deref().map(day).transpose()?;
-        if first.zip(last).is_some_and(|(first, last)| last < first) {
+        let end = self.until.as_deref().map(end).transpose()?;
+        if end.is_some_and(|end| end <= first.unwrap_or(0)) {
             bail!("the last day is before the first one");
         }
-        Ok((first, last.map(|last| last + 1)))
+        Ok((first, end))
     }
 
     /// With only `--until`, there are as many days as `default` has.
@@ -58,6 +58,12 @@ impl Days {
 fn day(text: &str) -> anyhow::Result<u64> {
     let midnight = unix_seconds(text).filter(|seconds| seconds % DAY == 0);
     midnight.map(|seconds| seconds / DAY).with_context(|| format!("`{text}` is not a day, such as 2026-11-28"))
+}
+
+/// The first day that is left out. A date stands for all of its day, and a timestamp for its moment.
+fn end(text: &str) -> anyhow::Result<u64> {
+    let is_date = UnixMillis::parse_date(text).is_some();
+    Ok(day(text)? + u64::from(is_date))
 }
 
 fn number_of(date: NaiveDate) -> u64 {
@@ -81,6 +87,8 @@ mod tests {
         assert_eq!(range(["", "1970-01-11", ""]), Some(10..57));
         assert_eq!(range(["", "1970-02-27", ""]), Some(57..58));
         assert_eq!(range(["", "", "1970-01-20"]), Some(13..20));
+        assert_eq!(range(["1970-01", "", ""]), range(["", "1970-01-01T00:00:00Z", "1970-02-01T00:00:00Z"]));
+        assert_eq!(range(["", "1970-01-20", "1970-01-20T00:00:00Z"]), None);
         assert_eq!([["1970-13", "", ""], ["", "soon", ""], ["", "1970-01-03", "1970-01-02"]].map(range), [None, None, None]);
         assert!(Days { month: None, since: Some("1970-01-03".to_owned()), until: Some("1970-01-02".to_owned()) }.bounds().is_err());
     }

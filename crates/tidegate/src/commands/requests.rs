@@ -9,6 +9,7 @@ use clap::builder::PossibleValuesParser;
 use tidegate_admin::read::{RequestList, RequestOutcome, RequestSort, RequestSummary};
 use tidegate_console::format;
 use tidegate_ledger::UnixMillis;
+use tidegate_spec::value::unix_seconds;
 
 use crate::admin_client::{AdminClient, ControlPlane, encode};
 use crate::output::{Output, or_dash, table};
@@ -59,7 +60,7 @@ pub(crate) struct RequestsArgs {
     /// First day or minute in UTC, such as 2026-11-15 or 2026-11-15T14:05.
     #[arg(long, alias = "from", value_name = "TIME")]
     since: Option<String>,
-    /// Last day or minute.
+    /// Last day or minute. A timestamp such as 2026-11-16T00:00:00Z is the end instead.
     #[arg(long, alias = "to", value_name = "TIME")]
     until: Option<String>,
     /// Also list the gateway's own probes.
@@ -135,10 +136,11 @@ fn path(args: &RequestsArgs) -> anyhow::Result<String> {
     Ok(path)
 }
 
-/// The start and the length of a day or a minute, in milliseconds.
+/// The start and the length of a day, a minute or a moment, in milliseconds.
 fn period(text: &str) -> anyhow::Result<(u64, u64)> {
     let day = UnixMillis::parse_date(text).map(|start| (start.0, 86_400_000));
     let found = day.or_else(|| UnixMillis::parse(&format!("{text}:00Z")).map(|start| (start.0, 60_000)));
+    let found = found.or_else(|| unix_seconds(text).map(|seconds| (seconds * 1_000, 0)));
     found.with_context(|| format!("`{text}` is not a time such as 2026-11-15 or 2026-11-15T14:05"))
 }
 

@@ -6,6 +6,7 @@ use clap::Args;
 use tidegate_admin::read::{ReportedInterval, ReportedProvider, UptimeReport};
 use tidegate_console::csv;
 use tidegate_console::format::{latency, or_dash, percent, uptime};
+use tidegate_ledger::UnixMillis;
 
 use crate::admin_client::{AdminClient, encode};
 use crate::cli::Days;
@@ -31,10 +32,12 @@ impl ReportArgs {
         output: &mut Output,
     ) -> anyhow::Result<ExitCode> {
         // The server's error would name its parameters, not these flags.
-        days.bounds()?;
+        let (first, end) = days.bounds()?;
+        let date = |day: u64| UnixMillis(day * 86_400_000).date().to_string();
+        let from = days.since.as_ref().and(first).map(date);
+        let to = days.until.as_ref().and(end).map(|end| date(end - 1));
         let target = self.target.map(|target| target.to_string());
-        let parameters =
-            [("month", &days.month), ("from", &days.since), ("to", &days.until), ("target", &target)].into_iter().chain(filters);
+        let parameters = [("month", &days.month), ("from", &from), ("to", &to), ("target", &target)].into_iter().chain(filters);
         let query: Vec<String> = parameters.filter_map(|(name, value)| Some(format!("{name}={}", encode(value.as_ref()?)))).collect();
         let report = client.get::<UptimeReport>(&format!("/uptime?{}", query.join("&")))?;
 
