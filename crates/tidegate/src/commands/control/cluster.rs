@@ -36,6 +36,7 @@ pub(super) fn run(command: &ControlCommand, output: &mut Output) -> anyhow::Resu
                 &Transfer { to: *to, reason: reason.or("tidegate control transfer-leader") },
             )?;
             done(output, plane, &response, |response| format!("node {} leads", response.node_id));
+            expect_leader(*to, response.node_id)?;
         }
         ControlCommand::Promote { id, reason, plane } => {
             let response = post::<MemberChanged>(plane, "promote", &MemberId { id: *id, reason: reason.or("tidegate control promote") })?;
@@ -67,6 +68,18 @@ pub(super) fn run(command: &ControlCommand, output: &mut Output) -> anyhow::Resu
         ControlCommand::Rejoin(args) => return recovery::rejoin(args, output),
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// A transfer starts an election, which another voter can win.
+fn expect_leader(wanted: Option<u64>, elected: u64) -> anyhow::Result<()> {
+    match wanted {
+        Some(wanted) if wanted != elected => {
+            anyhow::bail!(
+                "node {elected} won the election instead of node {wanted}: check it with `tidegate control status`, and try again"
+            )
+        }
+        Some(_) | None => Ok(()),
+    }
 }
 
 fn post<T: DeserializeOwned>(plane: &ControlPlane, what: &str, body: &(impl Serialize + Default)) -> anyhow::Result<Received<T>> {
@@ -132,5 +145,17 @@ fn print_status(node: &NodeStatus, cluster: &ClusterStatus, output: &mut Output)
     }
     if let Some(reminder) = node.feature_level.reminder() {
         output.line(reminder);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_transfer_fails_only_if_another_node_than_the_named_one_leads() {
+        assert!(expect_leader(Some(2), 2).is_ok());
+        assert!(expect_leader(None, 3).is_ok());
+        assert!(expect_leader(Some(2), 3).is_err());
     }
 }
