@@ -13,10 +13,11 @@ for _ = 1, tonumber(ARGV[8]) do
   redis.call('SADD', KEYS[3], ARGV[at])
   at = at + 1
 end
-local expired = string.format('%.0f', math.max(tonumber(redis.call('TIME')[1]) - tonumber(ARGV[5]), 0) * 1000)
 for _ = 1, tonumber(ARGV[7]) do
   redis.call('SET', KEYS[tonumber(ARGV[at])], ARGV[at + 1], 'EX', ARGV[5])
-  redis.call('XADD', KEYS[2], 'MAXLEN', '~', ARGV[4], '*', 'r', ARGV[at + 1])
+  -- An entry's ID begins with the server's time. Not every server lets scripts call TIME.
+  local id = redis.call('XADD', KEYS[2], 'MAXLEN', '~', ARGV[4], '*', 'r', ARGV[at + 1])
+  local expired = string.format('%.0f', math.max(tonumber(string.match(id, '%d+')) - tonumber(ARGV[5]) * 1000, 0))
   redis.call('XADD', KEYS[4], 'MINID', '~', expired, '*', 'k', string.match(KEYS[tonumber(ARGV[at])], '[^:]*$'))
   at = at + 2
 end

@@ -40,6 +40,8 @@ pub struct RegionLedger {
     lost: Notify,
     /// The log has said that records are deleted early.
     is_short: Once,
+    /// The log has said that they cannot be.
+    cannot_make_room: Once,
 }
 
 /// The two sets of totals. The region's totals are both together.
@@ -64,6 +66,7 @@ impl RegionLedger {
             prefix: format!("tidegate:{{ledger:{}}}", escaped(region)),
             lost: Notify::new(),
             is_short: Once::new(),
+            cannot_make_room: Once::new(),
         })
     }
 

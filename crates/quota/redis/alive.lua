@@ -1,4 +1,4 @@
--- A sign of life of an edge. KEYS: the set of edges. ARGV: now (tests only), the edge's name, 1 while it lives and 0 at its end, how long a
+-- A sign of life of an edge. KEYS: the set of edges. ARGV: now, the edge's name, 1 while it lives and 0 at its end, how long a
 -- sign counts. Answers {1, now, edges}
 local lifetime = tonumber(ARGV[4])
 if ARGV[3] == '1' then

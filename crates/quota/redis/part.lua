@@ -1,5 +1,5 @@
 -- Keeps a region's part of a shared budget, unless it has a newer one, and reads the counter at the same moment.
--- KEYS: marker of the organisation, those of the budget. ARGV: now (tests only), marker needed, kind, end, sequence (0 only reads), total, basis
+-- KEYS: marker of the organisation, those of the budget. ARGV: now, marker needed, kind, end, sequence (0 only reads), total, basis
 -- Answers {1, now, sequence, total, basis, counted, running}, or {4, now} without the marker
 if ARGV[2] == '1' and redis.call('EXISTS', KEYS[1]) == 0 then
     return {4, now}

@@ -1,5 +1,5 @@
 -- Keeps a running reservation and its slots. A standing one that the server has lost is made again, whatever is left.
--- KEYS: reservation, those of the limits. ARGV: now (tests only), lease time, holder, expiry, standing, per limit: kind held furthest end
+-- KEYS: reservation, those of the limits. ARGV: now, lease time, holder, expiry, standing, per limit: kind held furthest end
 -- Answers {1, now}
 local lease_time, holder, expires = tonumber(ARGV[2]), ARGV[3], tonumber(ARGV[4])
 local rows = limits(6, 4, 2)

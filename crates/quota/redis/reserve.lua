@@ -1,6 +1,6 @@
 -- Checks every limit, and only if all pass takes from every one. Also buys slices: then `want` is more than `least`.
 -- KEYS: reservation, marker of the organisation, those of the limits
--- ARGV: now (tests only), lifetime, marker needed, divisor, lease time, holder, likely cost, standing,
+-- ARGV: now, lifetime, marker needed, divisor, lease time, holder, likely cost, standing,
 --       per limit: kind least want most furthest start end shadow needed margin floor. It takes `needed` at least, and only if `margin` is left beside that.
 --       A shared budget may be used up to the region's part, or up to `floor` if that is more. The rest of it is `outside`.
 -- Answers: {1|2, now, held, left, full in, ...} allowed | before; {0, now, limit, wait, left, running, standing, outside} refused; {3, now} other period;

@@ -1,5 +1,5 @@
 -- Raises budgets to what the ledger knows, plus their standing reservations, and marks the organisation as known.
--- KEYS: marker, those of the budgets. ARGV: now (tests only), per budget: kind spent end. Answers {1, now}
+-- KEYS: marker, those of the budgets. ARGV: now, per budget: kind spent end. Answers {1, now}
 for _, row in ipairs(limits(2, 3, 2)) do
     local period_end = tonumber(ARGV[row.at + 2])
     end_expired(row, period_end)

@@ -1,5 +1,5 @@
 -- Gives back what a slice holds beyond what is kept. The kept amounts are absolute, so a repetition changes nothing.
--- KEYS: reservation, those of the limits. ARGV: now (tests only), holder, per limit: kind keep furthest end. Answers {1, now}
+-- KEYS: reservation, those of the limits. ARGV: now, holder, per limit: kind keep furthest end. Answers {1, now}
 local held, until_time = held_by(KEYS[1])
 if not held or held == 'done' then
     return {1, now}

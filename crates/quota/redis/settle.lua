@@ -1,5 +1,5 @@
 -- Replaces what was held by what was used, once.
--- KEYS: reservation, those of the limits. ARGV: now (tests only), expiry of the reservation, slack of the marker, holder, per limit: kind used furthest end
+-- KEYS: reservation, those of the limits. ARGV: now, expiry of the reservation, slack of the marker, holder, per limit: kind used furthest end
 -- Answers {what, now}: 1 applied, 2 settled before, 3 the reservation was lost and the use was added, 4 it had expired: only budgets are corrected
 local expires, slack, holder = tonumber(ARGV[2]), tonumber(ARGV[3]), ARGV[4]
 local held = held_by(KEYS[1])

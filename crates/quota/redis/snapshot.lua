@@ -1,4 +1,4 @@
--- What is left of each limit. KEYS: those of the limits. ARGV: now (tests only), per limit: kind most furthest start end
+-- What is left of each limit. KEYS: those of the limits. ARGV: now, per limit: kind most furthest start end
 -- Answers {1, now, left, full in, running, rejected, ...} or {3, now} for another period
 local reply = {1, now}
 for _, row in ipairs(limits(2, 5, 1)) do

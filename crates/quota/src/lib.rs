@@ -65,7 +65,9 @@ pub use gate::{Gate, GateError, GateOptions, GateWorker};
 pub use limit::{Dimension, Funding, Limit, Scope, StoreDown, TokenKind, Window};
 pub use memory::MemoryStore;
 pub use period::{Period, TimeZone};
-pub use redis::{MOST_REDIS_ARGUMENTS, RedisAuth, RedisLink, RedisOptions, RedisStore, RedisTls, RedisTlsFiles, RedisTopology};
+pub use redis::{
+    MOST_REDIS_ARGUMENTS, RedisAuth, RedisLink, RedisMemory, RedisOptions, RedisStore, RedisTls, RedisTlsFiles, RedisTopology,
+};
 pub use set::{CommonNames, ForModel, LimitError, LimitSet, Selection, Subject, User};
 pub use settlement::{Settled, Settlement};
 pub use share::{

@@ -34,11 +34,11 @@ use self::breaker::Breaker;
 use self::commands::Reply;
 use self::connections::{Lines, is_dead, store_error};
 use self::connector::Eviction;
-pub use self::link::{MOST_REDIS_ARGUMENTS, RedisLink};
+pub use self::link::{MOST_REDIS_ARGUMENTS, RedisLink, RedisMemory};
 use self::markers::Markers;
 pub use self::options::{RedisAuth, RedisOptions, RedisTopology};
 use self::recent::Recent;
-use self::scripts::{Call, ClockSource, Scripts, reservation_key};
+use self::scripts::{Call, ClockSource, EDGES_KEY, Scripts, reservation_key};
 pub use self::tls::{RedisTls, RedisTlsFiles};
 use crate::bucket::{Bucket, Cost};
 use crate::clock::{Clock, Micros, SystemClock};
@@ -61,6 +61,9 @@ pub struct RedisStore {
     clock: Arc<dyn Clock>,
     /// The server's clock minus ours, in microseconds: only for choosing the calendar period, which the script checks.
     ahead: AtomicI64,
+    /// The same by `TIME` outside a script, where scripts may not call it and are told the time. 0 elsewhere.
+    measured_ahead: AtomicI64,
+    source: ClockSource,
     call_timeout: Duration,
     began: Instant,
     /// The name of this process among those that use the server.
@@ -106,6 +109,8 @@ impl RedisStore {
             markers: Mutex::default(),
             clock,
             ahead: AtomicI64::new(0),
+            measured_ahead: AtomicI64::new(0),
+            source,
             began: Instant::now(),
             name: Ulid::from_parts(0, fastrand::u128(..)),
             edges: AtomicU32::new(0),
@@ -118,19 +123,37 @@ impl RedisStore {
         self.clock.now().saturating_add_signed(self.ahead.load(Ordering::Relaxed))
     }
 
+    /// The time for a script that cannot ask the server.
+    fn told_now(&self) -> Micros {
+        self.clock.now().saturating_add_signed(self.measured_ahead.load(Ordering::Relaxed))
+    }
+
+    /// Makes the edges tell their scripts the same time. If the server tells nobody, their own clocks count.
+    async fn measure_clock(&self) {
+        let before = self.clock.now();
+        let response = self.lines.run_beside(Some(EDGES_KEY), &redis::cmd("TIME"), self.call_timeout + BACKGROUND_GRACE).await;
+        let after = self.clock.now();
+        let Some(Ok(Ok((seconds, micros)))) = response.map(|response| response.map(redis::from_redis_value::<(u64, u64)>)) else { return };
+        // A slow response shows only that the server's time lay between these two, so the estimate moves no further than it must.
+        let time = seconds.saturating_mul(1_000_000).saturating_add(micros).cast_signed();
+        let least = time.saturating_sub(after.cast_signed());
+        let most = time.saturating_sub(before.cast_signed());
+        self.measured_ahead.store(self.measured_ahead.load(Ordering::Relaxed).max(least).min(most), Ordering::Relaxed);
+    }
+
     fn ticks(&self) -> Micros {
         crate::store_request::micros(self.began.elapsed())
     }
 
     /// One script call within the time-out, through the breaker.
     async fn call(&self, operation: &'static str, call: &Call) -> Result<Reply, StoreError> {
-        self.judge(operation, call, self.call_timeout, self.lines.call(call, self.clock.now())).await
+        self.judge(operation, call, self.call_timeout, self.lines.call(call, self.told_now())).await
     }
 
     /// As [`RedisStore::call`], with a longer time-out, because no request waits: a server that is only busy after an outage should not be asked
     /// again too early.
     async fn call_in_background(&self, operation: &'static str, call: &Call) -> Result<Reply, StoreError> {
-        self.judge(operation, call, self.call_timeout + BACKGROUND_GRACE, self.lines.call(call, self.clock.now())).await
+        self.judge(operation, call, self.call_timeout + BACKGROUND_GRACE, self.lines.call(call, self.told_now())).await
     }
 
     async fn judge(
@@ -187,7 +210,7 @@ impl QuotaStore for RedisStore {
             let reply = match &slow {
                 Some(line) => {
                     let reply =
-                        self.judge("settle", &call, self.call_timeout + BACKGROUND_GRACE, line.call(&call, self.clock.now())).await?;
+                        self.judge("settle", &call, self.call_timeout + BACKGROUND_GRACE, line.call(&call, self.told_now())).await?;
                     let replicas = line.wait().await;
                     tracing::debug!(replicas, "a large settlement waited for a replica");
                     reply
@@ -260,7 +283,12 @@ impl QuotaStore for RedisStore {
             // Before the write, which a full server refuses.
             self.delete_markers().await;
             // A write, so that a server that takes none is noticed without any request.
-            let reply = self.call_in_background("alive", &self.scripts.alive(self.name, true)).await?;
+            let alive = self.scripts.alive(self.name, true);
+            let told = self.told_now();
+            let reply = self.judge("alive", &alive, self.call_timeout + BACKGROUND_GRACE, self.lines.call(&alive, told)).await?;
+            if reply.now == told && self.source == ClockSource::Server {
+                self.measure_clock().await;
+            }
             self.edges.store(reply.numbers.first().and_then(|edges| u32::try_from(*edges).ok()).unwrap_or(0), Ordering::Relaxed);
             if changed {
                 self.replay().await?;

@@ -20,23 +20,29 @@ pub struct Redis {
     pub port: u16,
     folder: TempDir,
     is_durable: bool,
+    lacks: &'static [&'static str],
 }
 
 impl Redis {
     /// A server that keeps nothing on disk.
     pub fn start() -> Self {
-        Self::new(false)
+        Self::new(false, &[])
     }
 
     /// A server that still has its data after a restart.
     pub fn durable() -> Self {
-        Self::new(true)
+        Self::new(true, &[])
     }
 
-    fn new(is_durable: bool) -> Self {
+    /// A server that lacks these commands, in scripts too.
+    pub fn without(commands: &'static [&'static str]) -> Self {
+        Self::new(false, commands)
+    }
+
+    fn new(is_durable: bool, lacks: &'static [&'static str]) -> Self {
         let port = TcpListener::bind("127.0.0.1:0").and_then(|socket| socket.local_addr()).expect("a free port").port();
         let folder = tempfile::tempdir().expect("a directory");
-        Self { process: run(port, folder.path(), is_durable), port, folder, is_durable }
+        Self { process: run(port, folder.path(), is_durable, lacks), port, folder, is_durable, lacks }
     }
 
     /// Sends SIGKILL.
@@ -46,7 +52,7 @@ impl Redis {
 
     /// Starts it again at the same address, after a kill.
     pub fn restart(&mut self) {
-        self.process = run(self.port, self.folder.path(), self.is_durable);
+        self.process = run(self.port, self.folder.path(), self.is_durable, self.lacks);
     }
 
     /// Deletes all keys.
@@ -78,9 +84,12 @@ impl Redis {
     }
 }
 
-fn run(port: u16, folder: &Path, is_durable: bool) -> Process {
+fn run(port: u16, folder: &Path, is_durable: bool, lacks: &[&str]) -> Process {
     let mut command = Command::new(std::env::var("TIDEGATE_REDIS_SERVER").unwrap_or_else(|_| "redis-server".to_owned()));
     command.args(["--port", &port.to_string(), "--bind", "127.0.0.1", "--save", "", "--appendonly", if is_durable { "yes" } else { "no" }]);
+    for name in lacks {
+        command.args(["--rename-command", name, ""]);
+    }
     let process = Process::start(command.arg("--dir").arg(folder).stdout(Stdio::null()));
     until("redis-server to listen", || TcpStream::connect(("127.0.0.1", port)).is_ok());
     process

@@ -305,6 +305,20 @@ fn the_tests_use_every_dependency_with_the_features_of_cargo_run() -> TestResult
     Ok(())
 }
 
+#[test]
+fn no_script_needs_a_command_that_managed_redis_forbids_there() -> Result<(), Box<dyn std::error::Error>> {
+    for folder in ["quota/redis", "journal/src", "journal/src/region", "edge/src/storage"] {
+        for entry in fs::read_dir(root().join("crates").join(folder))? {
+            let path = entry?.path();
+            if path.extension().is_some_and(|extension| extension == "lua") {
+                let text = fs::read_to_string(&path)?;
+                assert!(!text.contains("'INFO'") && !text.contains("redis.call('TIME')"), "{}", path.display());
+            }
+        }
+    }
+    Ok(())
+}
+
 /// One row of the crate map.
 struct Row {
     /// The sentence ends in "Pure.": no clock, no randomness, no environment, no I/O.

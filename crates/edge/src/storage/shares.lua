@@ -1,8 +1,8 @@
 -- entries: name -> place .. bytes, and `total`. owners: owner by bytes. order: places, sorted as text. expiry: name by Unix seconds.
 -- A place is owner (32 bytes), kind (1), time of the last write (16) and name (32).
 local entries, owners, order, expiry = unpack(KEYS)
-local action, name, ttl, owner, kind, bytes, tools = unpack(ARGV)
-local now = redis.call('TIME')
+-- The edge gives the time and the capacity, because managed servers forbid scripts TIME or INFO.
+local action, name, seconds, micros, ttl, owner, kind, bytes, tools, capacity = unpack(ARGV)
 
 -- If Redis has evicted a part of the index, it starts again.
 local present = redis.call('EXISTS', unpack(KEYS))
@@ -21,25 +21,19 @@ local function remove(name)
 end
 
 local function insert(owner, kind, bytes)
-  local place = owner .. kind .. string.format('%010d%06d', now[1], now[2]) .. name
+  local place = owner .. kind .. string.format('%010d%06d', seconds, micros) .. name
   redis.call('HSET', entries, name, place .. bytes)
   redis.call('HINCRBY', entries, 'total', bytes)
   redis.call('ZADD', order, 0, place)
-  redis.call('ZADD', expiry, now[1] + ttl, name)
+  redis.call('ZADD', expiry, seconds + ttl, name)
   redis.call('ZINCRBY', owners, bytes, owner)
-end
-
-local function figure(field, ...)
-  local text = redis.pcall(...)
-  return type(text) == 'string' and tonumber(text:match(field .. ':(%d+)')) or nil
 end
 
 local old = { remove(name) }
 if action == 'renew' and old[1] then insert(unpack(old)) end
 if action ~= 'add' then return {} end
 
--- The last third is for the allocator's rounding, buffers and Redis itself.
-local capacity = (figure('\nmaxmemory', 'INFO', 'memory') or 0) * (figure('cluster_size', 'CLUSTER', 'INFO') or 1) * 2 / 3
+capacity = tonumber(capacity)
 if capacity == 0 then return {} end
 if tonumber(bytes) > capacity then return { kind .. name } end
 insert(owner, kind, bytes)
@@ -47,7 +41,7 @@ insert(owner, kind, bytes)
 local evicted = {}
 -- Bounded, because Redis serves nobody meanwhile. The next write goes on.
 for _ = 1, 1024 do
-  local expired = redis.call('ZRANGEBYSCORE', expiry, '-inf', '(' .. now[1], 'LIMIT', 0, 1)[1]
+  local expired = redis.call('ZRANGEBYSCORE', expiry, '-inf', '(' .. seconds, 'LIMIT', 0, 1)[1]
   if expired then
     remove(expired)
   elseif tonumber(redis.call('HGET', entries, 'total')) > capacity then

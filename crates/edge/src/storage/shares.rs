@@ -6,7 +6,7 @@ use std::sync::Once;
 use std::time::Duration;
 
 use redis::{Cmd, Value};
-use tidegate_quota::{RedisLink, StoreError};
+use tidegate_quota::{Clock, RedisLink, StoreError, SystemClock};
 
 use super::{Kind, Name, Owner};
 
@@ -22,7 +22,8 @@ pub(super) struct Entry<'a> {
 pub(super) async fn add(link: &RedisLink, Entry { name, owner, bytes, ttl }: &Entry<'_>) -> Result<Vec<(Name, Kind)>, String> {
     let mut command = script("add", name);
     command.arg(ttl.as_secs()).arg(&owner.name[..]).arg(&[owner.kind as u8][..]).arg(bytes + ENTRY_BYTES).arg(&Owner::MCP_TOOLS.name[..]);
-    let evicted = match link.run("storage", &command).await {
+    let added = async { link.run("storage", command.arg(capacity(link).await?)).await };
+    let evicted = match added.await {
         Ok(Value::Array(evicted)) => evicted,
         Ok(_) => Vec::new(),
         Err(error @ StoreError::Timeout { .. }) => return Err(error.to_string()),
@@ -54,9 +55,18 @@ pub(super) async fn forget(link: &RedisLink, name: &Name) {
     drop(link.run("storage", &script("forget", name)).await);
 }
 
+/// The bytes that values may take; 0 if the server has no limit, or does not tell it.
+async fn capacity(link: &RedisLink) -> Result<u64, StoreError> {
+    let Some(limit) = link.recent_total_limit(KEYS[0]).await? else { return Ok(0) };
+    // The last third is for the allocator's rounding, buffers and Redis itself.
+    Ok(limit / 3 * 2)
+}
+
 fn script(action: &str, name: &Name) -> Cmd {
     let mut command = redis::cmd("EVAL");
     command.arg(include_str!("shares.lua")).arg(KEYS.len()).arg(&KEYS[..]).arg(action).arg(&name[..]);
+    let now = SystemClock.now();
+    command.arg(now / 1_000_000).arg(now % 1_000_000);
     command
 }
 

@@ -6,11 +6,26 @@ use tidegate_quota::StoreError;
 use super::{RegionLedger, parsed};
 
 impl RegionLedger {
-    /// Deletes records until a third of the server's memory is free, or [`ROUNDS`] have passed.
+    /// Fails only if the server is silent. One that refuses a command of this may well take records.
     pub(super) async fn make_room(&self) -> Result<(), StoreError> {
+        match self.delete_oldest().await {
+            Err(error @ (StoreError::Refused { .. } | StoreError::Protocol { .. })) => {
+                self.cannot_make_room.call_once(|| tracing::warn!(%error, "cannot make room in Redis, so records stay until they expire"));
+                Ok(())
+            }
+            deleted => deleted,
+        }
+    }
+
+    /// Deletes records until a third of the server's memory is free, or [`ROUNDS`] have passed.
+    async fn delete_oldest(&self) -> Result<(), StoreError> {
         let mut oldest = cmd("EVAL");
-        oldest.arg(include_str!("room.lua")).arg(2).arg(self.ids_key()).arg(self.stream_key()).arg(ASSUMED_MEMORY).arg(AT_ONCE);
+        oldest.arg(include_str!("room.lua")).arg(2).arg(self.ids_key()).arg(self.stream_key()).arg(AT_ONCE);
         for _ in 0..ROUNDS {
+            let memory = self.link.memory(&self.ids_key()).await?;
+            if memory.used.is_none_or(|used| used <= memory.limit.unwrap_or(ASSUMED_MEMORY) / 3 * 2) {
+                break;
+            }
             let Some(ids) = parsed::<Option<Vec<String>>>("room", self.link.run("room", &oldest).await?)? else { break };
             self.is_short.call_once(|| {
                 tracing::warn!(

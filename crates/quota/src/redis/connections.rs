@@ -81,17 +81,24 @@ impl Lines {
     }
 
     async fn call_on(&self, line: &Line, call: &Call, now: Micros) -> RedisResult<Value> {
-        match self.send(line, &call.command(false, now)).await {
-            Err(error) if error.kind() == ErrorKind::Server(ServerErrorKind::NoScript) => self.send(line, &call.command(true, now)).await,
+        match self.send(line, &call.command(false, now), None).await {
+            Err(error) if error.kind() == ErrorKind::Server(ServerErrorKind::NoScript) => {
+                self.send(line, &call.command(true, now), None).await
+            }
             response => response,
         }
     }
 
     /// Runs an idempotent command. `None` after `timeout`; its connection is then replaced, because a failover can leave one open and silent.
     pub(super) async fn run(&self, command: &Cmd, timeout: Duration) -> Option<RedisResult<Value>> {
+        self.run_beside(None, command, timeout).await
+    }
+
+    /// As [`Lines::run`]. In a cluster, a command without keys goes to the primary that has `key`.
+    pub(super) async fn run_beside(&self, key: Option<&str>, command: &Cmd, timeout: Duration) -> Option<RedisResult<Value>> {
         let line = &self.lines[self.next.fetch_add(1, Ordering::Relaxed) % self.lines.len()];
         let used = line.current().map(|link| link.number);
-        let response = tokio::time::timeout(timeout, self.send(line, command)).await.ok();
+        let response = tokio::time::timeout(timeout, self.send(line, command, key)).await.ok();
         if let (None, Some(number)) = (&response, used) {
             line.drop_link(number);
         }
@@ -99,11 +106,15 @@ impl Lines {
     }
 
     /// When the connection turns out to be dead, the command is sent again on a new one.
-    async fn send(&self, line: &Line, command: &Cmd) -> RedisResult<Value> {
+    async fn send(&self, line: &Line, command: &Cmd, beside: Option<&str>) -> RedisResult<Value> {
         let mut retried = false;
         loop {
             let mut link = self.link(line).await?;
-            match link.connection.send(command).await {
+            let response = match beside {
+                Some(key) => link.connection.send_beside(key, command).await,
+                None => link.connection.send(command).await,
+            };
+            match response {
                 Err(error) if is_dead(&error) => {
                     line.drop_link(link.number);
                     if std::mem::replace(&mut retried, true) {

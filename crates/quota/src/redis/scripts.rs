@@ -283,7 +283,7 @@ impl Call {
 const RESTORED_AT_ONCE: usize = 500;
 const _: () = assert!(5 + 5 * RESTORED_AT_ONCE <= MOST_REDIS_ARGUMENTS);
 /// Where the edges that use a server leave their signs of life.
-const EDGES_KEY: &str = "q:edges";
+pub(super) const EDGES_KEY: &str = "q:edges";
 /// How long a sign of life counts. An edge leaves two per second, but may be delayed.
 const ALIVE: Micros = 10_000_000;
 

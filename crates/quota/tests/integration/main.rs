@@ -6,6 +6,7 @@ mod chaos;
 mod conformance;
 mod failover;
 mod gate;
+mod managed;
 mod reference;
 mod servers;
 mod shares;

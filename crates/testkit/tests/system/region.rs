@@ -455,6 +455,20 @@ async fn the_oldest_records_make_room_for_limits_and_usage() {
     other.edge.shutdown().await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn records_and_credits_work_without_a_clock_and_without_making_room() {
+    let redis = Redis::without(&["TIME", "XTRIM"]);
+    let directory = tempfile::tempdir().expect("a directory");
+    let one = prepaid_edge(&redis, &directory.path().join("1"), 1_000_000_000).await;
+    let other = prepaid_edge(&redis, &directory.path().join("2"), 1_000_000_000).await;
+    until("the credits to open", || async { one.client().post(CHAT, &chat("m", "hello")).await.status == 200 }).await;
+    assert_eq!(redis.ask(&format!("CONFIG SET maxmemory {}", redis.info("used_memory") * 7 / 5)), "+OK");
+    let response = one.client().post(CHAT, &chat("m", "hello")).await;
+    other.generation(response.json()["id"].as_str().expect("an id")).await;
+    one.edge.shutdown().await;
+    other.edge.shutdown().await;
+}
+
 /// Each API key is too slow for slices, so every request leaves a record and a marker.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "takes 15 minutes; docs/internals/testing.md has the command"]
