@@ -18,6 +18,7 @@ mod options;
 mod recent;
 mod scripts;
 mod sentinel;
+mod shards;
 mod tls;
 
 use std::sync::Arc;
@@ -313,6 +314,10 @@ impl QuotaStore for RedisStore {
             }
             Ok(before.is_some_and(|before| now.keys > before.keys))
         })
+    }
+
+    fn probe_shards(&self) -> Pending<'_, ()> {
+        Box::pin(async move { shards::refusal(&self.lines).await.map_or(Ok(()), |error| Err(store_error("probe", &error))) })
     }
 
     fn eviction_policy(&self) -> Option<String> {

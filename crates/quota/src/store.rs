@@ -82,6 +82,11 @@ pub trait QuotaStore: Send + Sync + 'static {
         Box::pin(async { Ok(false) })
     }
 
+    /// Fails if one of several servers refuses writes. Success says nothing about the others.
+    fn probe_shards(&self) -> Pending<'_, ()> {
+        Box::pin(async { Ok(()) })
+    }
+
     /// The policy by which it may evict counters, as of the last [`QuotaStore::has_evicted`].
     fn eviction_policy(&self) -> Option<String> {
         None

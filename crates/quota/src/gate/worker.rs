@@ -174,8 +174,12 @@ impl Gate {
                             self.doubt.notify_one();
                         }
                         self.tended.send_modify(|looks| *looks += 1);
-                        if matches!(self.store.has_evicted().await, Ok(true)) {
+                        let (has_evicted, probed) = tokio::join!(self.store.has_evicted(), self.store.probe_shards());
+                        if matches!(has_evicted, Ok(true)) {
                             self.doubt.notify_one();
+                        }
+                        if let Err(error) = probed {
+                            self.note_failure(&error);
                         }
                     }
                     Err(error) => tracing::debug!(%error, "the quota store is away"),

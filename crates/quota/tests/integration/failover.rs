@@ -117,3 +117,21 @@ async fn a_silent_shard_opens_no_breaker_for_the_others() {
     wait_async("the healthy shard", async || store.restore(&other, &[]).await.is_ok()).await;
     nodes[shard_of("acme")].resume();
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn any_shard_that_refuses_writes_is_noticed_without_a_request() {
+    let nodes: Vec<Server> = (0..3).map(|_| Server::start(&["--cluster-enabled", "yes"])).collect();
+    form_cluster(&nodes).await;
+    let store = Arc::new(RedisStore::new(RedisOptions::new(RedisTopology::Cluster(nodes.iter().map(Server::address).collect()))).unwrap());
+    with_gate(store, false, async |gate| {
+        for (node, (setting, code)) in
+            nodes.iter().zip([("maxmemory", "OOM"), ("min-replicas-to-write", "NOREPLICAS"), ("maxmemory", "OOM")])
+        {
+            node.ask(&["CONFIG", "SET", setting, "1"]).unwrap();
+            wait_async(code, async || !gate.is_store_up() && gate.store_refusal().is_some_and(|refusal| refusal.code == code)).await;
+            node.ask(&["CONFIG", "SET", setting, "0"]).unwrap();
+            wait_async("the recovery", async || gate.is_store_up() && gate.store_refusal().is_none()).await;
+        }
+    })
+    .await;
+}
