@@ -49,7 +49,7 @@ const COVERAGE: Metric = gauge("tidegate_provider_coverage_ratio", WINDOWED, "Ti
 const OVERALL_SECONDS: Metric = counter(
     "tidegate_provider_overall_seconds_total",
     &["provider", "state"],
-    "Time that a provider was `up`, `down` or `unknown`, 50 s late. Unused models have no weight.",
+    "Time that a provider was `up`, `down` or `unknown`, 50 s late. An outage of unknown cause is `unknown`. Unused models have no weight.",
 );
 const OVERALL_UPTIME: Metric = gauge(
     "tidegate_provider_overall_uptime_ratio",

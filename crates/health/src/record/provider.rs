@@ -100,7 +100,7 @@ impl ProviderRecord {
         }
         if down == 0.0 && is_unexplained {
             self.details.unexplained_seconds += 1;
-            return self.total.add(ObservedState::Down, 1_000);
+            return self.total.add(ObservedState::Unknown, 1_000);
         }
         if down == 0.0 {
             return self.count(if is_up { ObservedState::Up } else { ObservedState::Unknown }, 1_000);

@@ -2,9 +2,9 @@
 
 use std::ops::Range;
 
-use tidegate_health::record::{Archive, Configured, Recorder, ReportedProvider};
+use tidegate_health::record::{Archive, Configured, Recorder, ReportedProvider, provider_id};
 use tidegate_proto::v1::{FailedHop, HostCheck, RegionReach};
-use tidegate_routing::{EndpointId, Observation, Observations, OutageCause, Sign};
+use tidegate_routing::{EndpointId, Observation, Observations, ObservedState, OutageCause, Sign};
 
 use crate::company::EPOCH;
 
@@ -41,7 +41,10 @@ fn run(here: Hops, elsewhere: Option<Hops>, vendors: [&str; 3], is_broken: bool)
         let is_out = recorder.status(EndpointId(0)).is_out();
         assert!(now != 200 || is_out == (is_broken || here[0] != FailedHop::None), "routing avoids it whoever is at fault");
     }
-    (archive.report(EPOCH / 86_400..EPOCH / 86_400 + 1, 0.999, EPOCH + 900), cut_off)
+    let rows = archive.report(EPOCH / 86_400..EPOCH / 86_400 + 1, 0.999, EPOCH + 900);
+    let counted = recorder.times(provider_id("a")).0[ObservedState::Down as usize] / 1_000;
+    assert_eq!(Some(counted), rows.iter().find(|row| row.provider == "a").map(|row| row.down_seconds), "the metric agrees with the report");
+    (rows, cut_off)
 }
 
 #[test]
