@@ -8,6 +8,7 @@ mod configured;
 mod endpoint;
 mod history;
 mod incident;
+mod joint_errors;
 mod minifloat;
 mod probes;
 mod provider;

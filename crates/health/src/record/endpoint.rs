@@ -10,7 +10,7 @@ use tidegate_routing::{
 
 use crate::record::configured::Configured;
 use crate::record::probes::{Doubt, PROBE_TIMEOUT};
-use crate::record::rules::{Evidence, Signs};
+use crate::record::rules::{Evidence, Signs, Streak};
 use crate::record::state_times::StateTimes;
 
 #[derive(Debug, Default)]
@@ -205,6 +205,15 @@ impl EndpointRecord {
     /// The last second of the outage that goes on in which an attempt has failed.
     pub(crate) fn last_failure(&self) -> Option<u64> {
         self.statuses.back()?.down_since.and(self.latest.streak).map(|streak| streak.last)
+    }
+
+    /// The trouble that no success has contradicted so far.
+    pub(crate) fn streak(&self) -> Option<Streak> {
+        self.latest.streak
+    }
+
+    pub(crate) fn is_down_elsewhere(&self) -> bool {
+        self.down_elsewhere.end == u64::MAX
     }
 
     fn is_avoided(&self) -> bool {

@@ -5,9 +5,15 @@ use std::ops::Range;
 
 use tidegate_proto::v1::{Diagnosis, FailedHop, HostCheck, OutageCause, RegionReach};
 
-/// The hosts of one region, by the provider's slug.
+use crate::record::joint_errors::JointErrors;
+
+/// What one region reaches.
 #[derive(Debug, Default)]
-pub(crate) struct Reach(BTreeMap<String, Host>);
+pub(crate) struct Reach {
+    /// By the provider's slug.
+    hosts: BTreeMap<String, Host>,
+    pub(crate) joint_errors: JointErrors,
+}
 
 #[derive(Debug, Default)]
 struct Host {
@@ -46,36 +52,37 @@ pub fn merge_checks<'a>(rounds: impl Iterator<Item = &'a [HostCheck]>) -> Vec<Ho
 impl Reach {
     /// Takes the present checks of this region and of the `others`.
     pub(crate) fn update(&mut self, checks: Vec<HostCheck>, others: &[&RegionReach], now: u64) {
-        self.0.values_mut().for_each(|host| host.check = None);
+        self.joint_errors.hear(others);
+        self.hosts.values_mut().for_each(|host| host.check = None);
         for check in checks {
-            let host = self.0.entry(check.provider.clone()).or_default();
+            let host = self.hosts.entry(check.provider.clone()).or_default();
             if !check.is_reached() {
                 host.failures.entry(check.at).or_default().check = true;
             }
             host.vendor.get_or_insert_with(|| (check.vendor.clone(), failing_together(&check.provider)));
             host.check = Some(check);
         }
-        self.0.values_mut().for_each(|host| host.failures.retain(|second, _| second + REMEMBERED > now));
-        self.0.values_mut().for_each(|host| host.find_witness(others));
-        let diagnoses: Vec<_> = self.0.values().map(|host| self.diagnose(host, others)).collect();
-        self.0.values_mut().zip(diagnoses).for_each(|(host, diagnosis)| host.record(diagnosis, now));
-        self.0.retain(|_, host| host.check.is_some() || !host.periods.is_empty() || !host.failures.is_empty());
+        self.hosts.values_mut().for_each(|host| host.failures.retain(|second, _| second + REMEMBERED > now));
+        self.hosts.values_mut().for_each(|host| host.find_witness(others));
+        let diagnoses: Vec<_> = self.hosts.values().map(|host| self.diagnose(host, others)).collect();
+        self.hosts.values_mut().zip(diagnoses).for_each(|(host, diagnosis)| host.record(diagnosis, now));
+        self.hosts.retain(|_, host| host.check.is_some() || !host.periods.is_empty() || !host.failures.is_empty());
     }
 
     /// So many attempts that began in a second got no connection to a provider.
     pub(crate) fn note_failures(&mut self, provider: &str, second: u64, count: u32) {
-        let failures = self.0.entry(provider.to_owned()).or_default().failures.entry(second).or_default();
+        let failures = self.hosts.entry(provider.to_owned()).or_default().failures.entry(second).or_default();
         failures.attempts = failures.attempts.saturating_add(count);
     }
 
     fn diagnose(&self, host: &Host, others: &[&RegionReach]) -> Option<Diagnosis> {
         let check = host.failed_check()?;
-        let failed = || self.0.values().filter_map(Host::failed_check);
+        let failed = || self.hosts.values().filter_map(Host::failed_check);
         let reached = self.checks().find(|other| other.is_reached());
         // If nothing can be reached, a fault of ours that shows at one host hides all the others.
         let is_concerned = |one: &&Host| reached.is_none() || std::ptr::eq(*one, host);
-        let own_hop = self.0.values().filter(is_concerned).filter_map(Host::failed_check).map(HostCheck::failed).max();
-        let witnessed = || self.0.values().filter_map(|one| Some((one, one.failed_check()?, one.witness()?)));
+        let own_hop = self.hosts.values().filter(is_concerned).filter_map(Host::failed_check).map(HostCheck::failed).max();
+        let witnessed = || self.hosts.values().filter_map(|one| Some((one, one.failed_check()?, one.witness()?)));
         let pair = witnessed().filter(|(one, ..)| is_concerned(one)).find_map(|(_, one, region)| {
             let (_, other, _) = witnessed().find(|(_, other, _)| other.vendor != one.vendor)?;
             Some(format!("{} and {} cannot be reached from here, but can from {region}.", one.provider, other.provider))
@@ -103,7 +110,7 @@ impl Reach {
     }
 
     pub(crate) fn checks(&self) -> impl Iterator<Item = &HostCheck> {
-        self.0.values().filter_map(|host| host.check.as_ref())
+        self.hosts.values().filter_map(|host| host.check.as_ref())
     }
 
     pub(crate) fn reaches_nothing(&self) -> bool {
@@ -113,7 +120,7 @@ impl Reach {
     /// Whether a host can be reached only from another region, and none from here. If our network is at fault, the unused
     /// providers that it spares do not count. `last_use` says how many seconds ago a provider has served.
     pub(crate) fn is_cut_off(&self, last_use: impl Fn(&str) -> Option<u64>) -> bool {
-        let mut witnessed = self.0.iter().filter(|(_, host)| host.witness().is_some());
+        let mut witnessed = self.hosts.iter().filter(|(_, host)| host.witness().is_some());
         if self.reaches_nothing() {
             return witnessed.next().is_some();
         }
@@ -124,7 +131,16 @@ impl Reach {
 
     /// Why a provider could not be reached in a recent second, if it could not.
     pub(crate) fn at(&self, provider: &str, second: u64) -> Option<&Diagnosis> {
-        let host = self.0.get(provider)?;
+        self.by_connections(provider, second).or_else(|| self.joint_errors.at(provider, second))
+    }
+
+    /// The vendor of a provider whose host is checked.
+    pub(crate) fn vendor_of(&self, provider: &str) -> Option<&str> {
+        self.hosts.get(provider)?.vendor.as_ref().map(|(vendor, _)| vendor.as_str())
+    }
+
+    fn by_connections(&self, provider: &str, second: u64) -> Option<&Diagnosis> {
+        let host = self.hosts.get(provider)?;
         let period = host.periods.iter().rfind(|(time, _)| time.contains(&second));
         let of_checks = period.map(|(_, diagnosis)| diagnosis);
         // Luck does not last for so many rounds.
@@ -137,7 +153,7 @@ impl Reach {
         let Some((vendor, together)) = host.vendor.as_ref().filter(|_| host.failures.range(around.clone()).next().is_some()) else {
             return of_checks;
         };
-        let others = || self.0.values().filter(|other| other.vendor.as_ref().is_some_and(|(other, _)| other != vendor));
+        let others = || self.hosts.values().filter(|other| other.vendor.as_ref().is_some_and(|(other, _)| other != vendor));
         let failures = |other: &Host, count: fn(&Failures) -> u32| {
             other.failures.range(around.clone()).fold(0_u32, |sum, (_, one)| sum.saturating_add(count(one)))
         };
@@ -153,7 +169,10 @@ impl Reach {
 
     /// Whether a fault of the whole region has lately failed a provider's attempts.
     pub(crate) fn has_shared_fault(&self, provider: &str) -> bool {
-        let Some(host) = self.0.get(provider) else { return false };
+        if self.joint_errors.has_hit(provider) {
+            return true;
+        }
+        let Some(host) = self.hosts.get(provider) else { return false };
         let of_last_failure = host.failures.last_key_value().and_then(|(second, _)| self.at(provider, *second));
         host.periods.iter().map(|(_, diagnosis)| diagnosis).chain(of_last_failure).any(|diagnosis| diagnosis.regional)
     }
@@ -213,9 +232,9 @@ impl Host {
 }
 
 /// Seconds. By then, the record has settled a period, and the failure scores have forgotten it.
-const REMEMBERED: u64 = 180;
+pub(super) const REMEMBERED: u64 = 180;
 /// Failures that are at most so many seconds apart may have one cause.
-const TOGETHER: u64 = 15;
+pub(super) const TOGETHER: u64 = 15;
 const LUCKY_ROUNDS: usize = 6;
 const IN_USE: u64 = 3_600;
 /// Several rounds of checks, here and in another region.

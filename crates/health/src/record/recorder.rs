@@ -8,6 +8,7 @@ use tidegate_routing::{EndpointId, Histogram, Observations, Sign, Status};
 use crate::record::configured::Configured;
 use crate::record::endpoint::EndpointRecord;
 use crate::record::history::UptimeCounts;
+use crate::record::joint_errors::VendorState;
 use crate::record::probes::Doubt;
 use crate::record::provider::{ProviderRecord, provider_id};
 use crate::record::reach::Reach;
@@ -80,8 +81,12 @@ impl Recorder {
         if !(self.first..self.first + LONGEST_PAUSE).contains(&now) {
             self.restart(now);
         }
-        self.take_arrived(configured, now);
         let is_new_second = std::mem::replace(&mut self.updated, now) != now;
+        // Before the news are taken in, so that successes and streaks are of the same moment.
+        if is_new_second {
+            self.find_joint_errors(now);
+        }
+        self.take_arrived(configured, now);
         for (slug, provider) in self.providers.values_mut() {
             let cause_at = |second| self.reach.at(slug, second).map(|diagnosis| diagnosis.cause().into()).unwrap_or_default();
             for endpoint in provider.endpoints.values_mut().filter(|endpoint| is_new_second || endpoint.has_news) {
@@ -101,6 +106,21 @@ impl Recorder {
             }
         }
         minutes
+    }
+
+    fn find_joint_errors(&mut self, now: u64) {
+        let states = self.providers.values().filter_map(|(slug, provider)| {
+            let endpoints = || provider.endpoints.values();
+            Some(VendorState {
+                provider: slug,
+                vendor: self.reach.vendor_of(slug)?.to_owned(),
+                worked: endpoints().map(|endpoint| endpoint.worked).max()?,
+                streaks: endpoints().filter_map(EndpointRecord::streak).collect(),
+                is_down_elsewhere: endpoints().any(EndpointRecord::is_down_elsewhere),
+            })
+        });
+        let states: Vec<_> = states.collect();
+        self.reach.joint_errors.update(&states, now);
     }
 
     fn close_minute(&mut self) -> Vec<UptimeCount> {

@@ -217,6 +217,10 @@ impl Streak {
         self.probes == Probes::Wanted || (self.probes == Probes::Refuted && !self.is_outage)
     }
 
+    pub(crate) fn is_beyond_chance(&self) -> bool {
+        self.probes != Probes::Served && (self.is_outage || self.errors + self.probe_errors >= 2)
+    }
+
     /// A probe does not say in which part of a response it has failed, and a provider that stalls every stream still sends first tokens.
     fn ends_at_first_token(&self, second: u64) -> bool {
         !self.is_in_stream && (!self.is_outage || second >= self.probed_until)

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use tidegate_health::record::{Archive, Configured, Recorder, ReportedProvider, provider_id};
-use tidegate_proto::v1::{FailedHop, HostCheck, RegionReach};
+use tidegate_proto::v1::{Diagnosis, FailedHop, HostCheck, RegionReach};
 use tidegate_routing::{EndpointId, Observation, Observations, ObservedState, OutageCause, Sign};
 
 use crate::company::EPOCH;
@@ -128,4 +128,59 @@ fn a_short_or_partial_fault_is_a_vendors_only_if_the_others_work() {
         let (down, causes) = blame(100..200, 105, |_| rng.f64() < 0.8);
         assert!(down == 0 && !causes.is_empty(), "seed {seed}: {down} s, {causes:?}");
     }
+}
+
+/// The downtime of each provider, and the causes of the region's incidents. Each returns errors for a time, while all hosts are reached.
+/// `elsewhere` is what another region says, in which `a` is down too.
+fn errors(faults: [Range<u64>; 3], vendors: [&str; 3], elsewhere: Option<&RegionReach>) -> ([u64; 3], Vec<OutageCause>) {
+    let mut recorder = Recorder::default();
+    let mut archive = Archive::default();
+    for now in 0..900 {
+        for (id, fault) in (0..).map(EndpointId).zip(&faults) {
+            let signs = if fault.contains(&now) { &[Sign::Failed][..] } else { &[Sign::Served, Sign::Finished] };
+            let all = signs.iter().map(|sign| Observation { second: EPOCH + now, sign: *sign, count: 1 }).collect();
+            recorder.add(id, &Observations { all, ..Observations::default() });
+        }
+        let check = |(slug, vendor): (&str, &str)| HostCheck { provider: slug.into(), vendor: vendor.into(), at: EPOCH + now, failed: 0 };
+        let is_checked = faults.iter().any(|fault| (fault.start + 2..fault.end + 2).contains(&now));
+        let checks = if is_checked { SLUGS.into_iter().zip(vendors).map(check).collect() } else { Vec::new() };
+        recorder.set_checks(checks, &Vec::from_iter(elsewhere), EPOCH + now);
+        let configured = |(id, provider)| {
+            let is_down_elsewhere = id == 0 && elsewhere.is_some() && faults[0].contains(&now);
+            Configured { id: EndpointId(id), name: provider, provider, is_down_elsewhere, ..Configured::default() }
+        };
+        for (minute, counts) in recorder.update(&mut (0..).zip(SLUGS).map(configured), EPOCH + now) {
+            for count in &counts {
+                archive.take("eu", minute, count);
+            }
+        }
+    }
+    let rows = archive.report(EPOCH / 86_400..EPOCH / 86_400 + 1, 0.999, EPOCH + 900);
+    let down = SLUGS.map(|slug| rows.iter().find(|row| row.provider == slug).unwrap().down_seconds);
+    let shared = rows.iter().filter(|row| row.provider.is_empty()).flat_map(|row| &row.incidents);
+    (down, shared.map(|incident| incident.cause).collect())
+}
+
+#[test]
+fn errors_that_begin_together_at_all_vendors_are_nobodys_downtime() {
+    for faults in [[FAULT; 3], [100..125, 103..126, 108..124], [100..108, 100..108, 100..108]] {
+        assert_eq!(errors(faults.clone(), SLUGS, None), ([0; 3], vec![OutageCause::Unknown]), "{faults:?}");
+    }
+}
+
+#[test]
+fn other_errors_are_the_vendors_own() {
+    assert_eq!(errors([FAULT, FAULT, 0..0], SLUGS, None), ([300, 300, 0], Vec::new()), "a third vendor serves");
+    assert_eq!(errors([FAULT; 3], ["a"; 3], None), ([300; 3], Vec::new()), "all are one vendor");
+    assert_eq!(errors([100..400, 150..400, 200..400], SLUGS, None), ([300, 250, 200], Vec::new()), "one after the other");
+    assert_eq!(errors([FAULT, 200..230, 200..230], SLUGS, None).0, [300, 0, 0], "one had begun before");
+    assert_eq!(errors([FAULT, 100..120, 100..120], SLUGS, None).0, [300, 0, 0], "one goes on alone");
+}
+
+#[test]
+fn another_region_shows_whose_errors_they_are_unless_it_cannot_tell_either() {
+    let mut other = RegionReach { region: "us".into(), ..RegionReach::default() };
+    assert_eq!(errors([FAULT; 3], SLUGS, Some(&other)).0, [300, 0, 0]);
+    other.diagnoses.push(Diagnosis { provider: "a".into(), regional: true, ..Diagnosis::default() });
+    assert_eq!(errors([FAULT; 3], SLUGS, Some(&other)).0, [0; 3]);
 }
