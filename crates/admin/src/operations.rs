@@ -3,6 +3,7 @@
 //! It is plain HTTP/1.1 on a loopback or cluster-internal address. It runs on the runtime that starts it, so a busy data plane does not make
 //! the process look dead. Its public routes accept any `Host`, as probes and Prometheus need, and show nothing secret.
 
+mod listener;
 mod region_label;
 
 use std::io::ErrorKind;
@@ -105,7 +106,10 @@ impl OpsServer {
         let routes = routes.get("/", async move || Text(StatusCode::OK, index), Public.to("listRoutes", "the routes of this port"));
         let admin_prefix = routes.list().iter().any(|route| route.path.starts_with(PREFIX)).then_some(PREFIX);
         let router = routes.into_router_with(access, admin_prefix);
-        tasks.spawn("operations-accept", server::serve(router, Arc::new(self.listener), ServerLimits::OPERATIONS, tasks.clone()));
+        tasks.spawn(
+            "operations-accept",
+            server::serve(router, Arc::new(listener::Listener(self.listener)), ServerLimits::OPERATIONS, tasks.clone()),
+        );
     }
 }
 

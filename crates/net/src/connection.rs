@@ -73,8 +73,11 @@ async fn client_of(
 ) -> Option<ClientAddress> {
     let clients = &listener.clients;
     let address = clients.of_peer(peer.ip());
-    if !listener.proxy_protocol || !clients.trusts(address) {
+    if !listener.proxy_protocol {
         return Some(address);
+    }
+    if !clients.trusts(address) {
+        return Box::pin(skip_own_header(stream, peer, service.limits().tls_handshake)).await.then_some(address);
     }
     let named = Box::pin(tokio::time::timeout(service.limits().tls_handshake, proxy_protocol::read_client(stream, peer))).await;
     let client = clients.of_peer(named.ok()?.ok()?.ip());
@@ -83,6 +86,17 @@ async fn client_of(
         return None;
     }
     Some(client)
+}
+
+/// A peer that is not trusted needs no header, and may send one that names itself. False closes the connection.
+async fn skip_own_header(stream: &mut TcpStream, peer: SocketAddr, timeout: Duration) -> bool {
+    let mut first = [0; 8];
+    match tokio::time::timeout(timeout, stream.peek(&mut first)).await {
+        Ok(Ok(length)) if proxy_protocol::begins_header(&first[..length]) => {
+            matches!(tokio::time::timeout(timeout, proxy_protocol::read_own(stream, peer)).await, Ok(Ok(())))
+        }
+        Ok(_) | Err(_) => true,
+    }
 }
 
 enum Version {

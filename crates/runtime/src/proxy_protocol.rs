@@ -5,7 +5,9 @@ use std::net::SocketAddr;
 use std::sync::Once;
 
 use proxy_header::{ParseConfig, ProxyHeader};
-use tokio::io::{AsyncRead, AsyncReadExt};
+use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, BufReader};
+
+use crate::mesh::Io;
 
 /// Reads the header of a connection from `proxy`, and no byte after it. Returns the client, which is the proxy itself for its health checks.
 pub async fn read_client(stream: &mut (impl AsyncRead + Unpin), proxy: SocketAddr) -> io::Result<SocketAddr> {
@@ -26,6 +28,31 @@ pub async fn read_client(stream: &mut (impl AsyncRead + Unpin), proxy: SocketAdd
         tracing::warn!(%proxy, "closed a connection without a PROXY protocol header from a trusted proxy; let the proxy send it, or remove `proxy_protocol`");
     });
     Err(io::Error::new(io::ErrorKind::InvalidData, "no PROXY protocol header"))
+}
+
+/// Whether the first bytes of a connection are those of a header. Neither HTTP nor TLS begins so.
+pub fn begins_header(first: &[u8]) -> bool {
+    first.starts_with(b"PROXY") || first.starts_with(b"\r\n\r\n\0")
+}
+
+/// Reads the header of a `peer` that is not trusted, and so may name only itself. That is so behind a balancer that keeps the client's
+/// address, as AWS's does for instance targets. Any other name shows a proxy that is not listed, whose address must not pass for its clients'.
+pub async fn read_own(stream: &mut (impl AsyncRead + Unpin), peer: SocketAddr) -> io::Result<()> {
+    static WARNED: Once = Once::new();
+    if read_client(stream, peer).await?.ip().to_canonical() == peer.ip().to_canonical() {
+        return Ok(());
+    }
+    WARNED.call_once(|| {
+        tracing::warn!(%peer, "closed a connection whose PROXY protocol header names another client; if this is your proxy, add it to `trusted_proxies`");
+    });
+    Err(io::Error::new(io::ErrorKind::PermissionDenied, "a PROXY protocol header from a peer that is not trusted"))
+}
+
+/// Waits for the first bytes of a connection. Returns it with nothing consumed, and whether it begins with a header.
+pub async fn detect(io: Io) -> io::Result<(Io, bool)> {
+    let mut buffered = BufReader::with_capacity(LONGEST_TEXT, io);
+    let has_header = begins_header(buffered.fill_buf().await?);
+    Ok((Box::new(buffered), has_header))
 }
 
 fn missing_at_least(header: &[u8]) -> usize {
@@ -70,6 +97,22 @@ mod tests {
             let client = read_client(&mut stream, proxy).await;
             assert_eq!(client.ok(), expected.map(|address| address.parse().unwrap()), "{}", header.escape_ascii());
             assert!(expected.is_none() || stream == b"rest", "{}", header.escape_ascii());
+        }
+    }
+
+    #[tokio::test]
+    async fn a_peer_that_is_not_trusted_may_name_only_itself() {
+        let peer: SocketAddr = "[::ffff:203.0.113.7]:4711".parse().unwrap();
+        for (header, is_read) in [
+            (&b"PROXY TCP4 203.0.113.7 10.0.0.2 4711 443\r\n"[..], true),
+            (b"\r\n\r\n\0\r\nQUIT\n\x20\0\0\0", true),
+            (b"PROXY TCP4 10.0.0.9 10.0.0.2 4711 443\r\n", false),
+        ] {
+            assert!(begins_header(header));
+            assert_eq!(read_own(&mut &*header, peer).await.is_ok(), is_read, "{}", header.escape_ascii());
+        }
+        for request in [&b"POST / HTTP/1.1"[..], b"PRI * HTTP/2.0", b"\r\n\r\nGET /", b"\x16\x03\x01\x02\x00"] {
+            assert!(!begins_header(request));
         }
     }
 }

@@ -23,6 +23,12 @@ impl Accept for Listener {
         Box::pin(async move {
             if self.proxies.as_ref().is_some_and(|proxies| proxies.trusts(proxies.of_peer(peer.address.ip()))) {
                 peer.address = proxy_protocol::read_client(&mut io, peer.address).await?;
+            } else if self.proxies.is_some() {
+                let has_header;
+                (io, has_header) = proxy_protocol::detect(io).await?;
+                if has_header {
+                    proxy_protocol::read_own(&mut io, peer.address).await?;
+                }
             }
             if let Some(tls) = &self.tls {
                 io = Box::new(tls.accept(io).await?);

@@ -169,6 +169,25 @@ def test_haproxy_names_the_client_by_the_proxy_protocol(server, start_proxy):
             ssl.create_default_context(cafile=server.folder / "chain.pem").wrap_socket(liar, server_hostname="localhost")
 
 
+def test_a_balancer_that_keeps_the_clients_address_passes_its_checks_and_requests(server):
+    listener = {"address": f"{PROXY}:8443", "proxy_protocol": True}
+    server.start("--config", server.write("server.yaml", settings(server, listeners=[listener], console={"proxy_protocol": True})))
+    key = server.run("keys", "create", "--name", "app", "--organisation", "acme")
+
+    def status(source, header, port, path):
+        with socket.create_connection((PROXY, port), timeout=30, source_address=(source, 0)) as connection:
+            connection.sendall(header + f"GET {path} HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer {key}\r\n\r\n".encode())
+            return int(connection.makefile("rb").readline().split()[1])
+
+    def naming(client):
+        return f"PROXY TCP4 {client} {PROXY} 1 8443\r\n".encode()
+
+    until(lambda: status(OFFICE, naming(OFFICE), 8443, "/v1/key") == 200)
+    assert status(HOME, naming(HOME), 8443, "/v1/key") == 403
+    for header in (b"", b"\r\n\r\n\0\r\nQUIT\n\x20\0\0\0", naming(HOME)):
+        assert [status(HOME, header, 9090, "/readyz"), status(HOME, header, 7204, "/livez")] == [200, 200]
+
+
 def test_events_are_one_stream_without_addresses_if_so_configured(server):
     log = {"security_file": "security.log", "client_addresses": False}
     server.start("--config", server.write("server.yaml", settings(server, log=log)))
