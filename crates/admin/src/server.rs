@@ -47,7 +47,7 @@ impl ServerLimits {
         http1_head: None,
     };
 
-    /// The console's listener. The timeout is longer than that of common ingress controllers, which keep connections open.
+    /// The console's listener, where browsers connect to it.
     pub const CONSOLE: ServerLimits = ServerLimits {
         name: "console-connection",
         connections: 1_000,
@@ -56,6 +56,9 @@ impl ServerLimits {
         first_request_grace: Duration::ZERO,
         http1_head: None,
     };
+
+    /// The same behind a proxy. Google's load balancer keeps an idle connection for 600 s, and fails a request that meets its closing.
+    pub const PROXIED_CONSOLE: ServerLimits = ServerLimits { idle_timeout: Duration::from_secs(620), ..Self::CONSOLE };
 
     /// The operations port. Scrapers and probes keep one connection each, and the timeout is longer than a usual scrape interval. The head
     /// limit is the smallest that hyper permits.

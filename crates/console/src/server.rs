@@ -76,6 +76,8 @@ impl Console {
         config.url = config.url.with_bound_port(address.port());
         let url = config.url.clone();
         let proxies = config.proxy_protocol.then(|| config.clients.clone());
+        let is_proxied = tls.is_none() || !config.clients.trusted_proxies.is_empty();
+        let limits = if is_proxied { ServerLimits::PROXIED_CONSOLE } else { ServerLimits::CONSOLE };
         let tasks = Tasks::new();
         let app = Arc::new(App::new(config, tokens, source, Clock::start()).map_err(StartError::Setting)?);
         let runtime =
@@ -85,7 +87,7 @@ impl Console {
         let _inside = handle.enter();
         let plain = PlainListener::new(listen::into_tokio(listener)?);
         let listener = Arc::new(listener::Listener { plain, proxies, tls: tls.map(Into::into) });
-        tasks.spawn("console-accept", tidegate_admin::serve(router(&app), listener, ServerLimits::CONSOLE, tasks.clone()));
+        tasks.spawn("console-accept", tidegate_admin::serve(router(&app), listener, limits, tasks.clone()));
         tasks.spawn("console-failure-log", follow_edges(Arc::clone(&app), tasks.clone()));
         let refreshing = Arc::clone(&app);
         let shutdown = tasks.shutdown().clone();

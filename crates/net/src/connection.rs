@@ -148,7 +148,7 @@ where
             .max_concurrent_streams(limits.http2_streams)
             .initial_stream_window_size(HTTP2_WINDOW)
             .max_header_list_size(u32::try_from(limits.header_bytes).unwrap_or(u32::MAX))
-            .keep_alive_interval(limits.idle)
+            .keep_alive_interval(limits.idle.min(HTTP2_PING))
             .serve_connection(io, handler)
     );
     let ended = match service.draining().or(connection.as_mut()).await {
@@ -178,3 +178,5 @@ fn request_of(request: http::Request<Incoming>) -> Result<Request, Unreadable> {
 
 /// Upload window of one HTTP/2 stream, bytes.
 const HTTP2_WINDOW: u32 = 64 * 1024;
+/// A peer that has vanished is noticed this soon, however long connections may be idle.
+const HTTP2_PING: Duration = Duration::from_secs(75);

@@ -130,8 +130,12 @@ impl ClientAddresses {
         let mut entries = entries.filter(|entry| !entry.is_empty());
         let mut client = peer;
         while self.trusts(client)
-            && let Some(entry) = entries.next()
+            && let Some(mut entry) = entries.next()
         {
+            // Google's load balancer appends the client, and then its own public address.
+            if client.ip.is_some_and(is_google_front_end) {
+                entry = entries.next().unwrap_or(entry);
+            }
             client.ip = parse_entry(entry);
         }
         client
@@ -140,6 +144,11 @@ impl ClientAddresses {
 
 /// The header in which proxies name the client.
 pub const FORWARDED_FOR: &str = "x-forwarded-for";
+
+/// Whether it is in 35.191.0.0/16 or 130.211.0.0/22, from which Google's global load balancers connect.
+fn is_google_front_end(ip: IpAddr) -> bool {
+    matches!(ip, IpAddr::V4(ip) if matches!(ip.octets(), [35, 191, ..] | [130, 211, 0..4, _]))
+}
 
 /// Azure's Application Gateway adds the client's port, and AWS's load balancer can.
 fn parse_entry(entry: &[u8]) -> Option<IpAddr> {
@@ -173,6 +182,23 @@ mod tests {
         for (peer, lines, expected) in cases {
             let client = addresses.of_request(addresses.of_peer(peer.parse().unwrap()), lines.iter().map(|line| line.as_bytes()));
             assert_eq!(client.recorded(), expected.map(|ip| ip.parse().unwrap()), "{peer} {lines:?}");
+        }
+    }
+
+    #[test]
+    fn the_address_of_googles_load_balancer_is_not_the_clients() {
+        let trusted_proxies = ["35.191.0.0/16", "130.211.4.0/24", "10.0.0.1"].map(|range| range.parse().unwrap()).into();
+        let addresses = ClientAddresses { trusted_proxies, are_recorded: true };
+        for (peer, line, expected) in [
+            ("35.191.3.4", "192.0.2.1,203.0.113.7,198.51.100.9", "203.0.113.7"),
+            ("10.0.0.1", "203.0.113.7,198.51.100.9, 35.191.3.4", "203.0.113.7"),
+            ("35.191.3.4", "203.0.113.7", "203.0.113.7"),
+            // Another proxy, and one of Google's that is not trusted.
+            ("130.211.4.1", "192.0.2.1, 203.0.113.7", "203.0.113.7"),
+            ("130.211.0.1", "203.0.113.7,198.51.100.9", "130.211.0.1"),
+        ] {
+            let client = addresses.of_request(addresses.of_peer(peer.parse().unwrap()), [line.as_bytes()].into_iter());
+            assert_eq!(client.ip(), expected.parse().ok(), "{peer} {line}");
         }
     }
 

@@ -9,6 +9,8 @@ edge:
   # For Vertex AI. The Google service account needs `roles/aiplatform.user`, and the edges' ServiceAccount `roles/iam.workloadIdentityUser` on it.
   serviceAccountAnnotations: { iam.gke.io/gcp-service-account: tidegate@my-project.iam.gserviceaccount.com }
   tls: { tls12: true } # for health checks
+  # Google's global load balancers. Behind a regional Gateway, list its proxy-only subnet and its address instead.
+  config: { trusted_proxies: [35.191.0.0/16, 130.211.0.0/22] }
   preStopSeconds: 40
   minReadySeconds: 150
   service:
@@ -17,6 +19,7 @@ edge:
       networking.gke.io/load-balancer-type: Internal
       networking.gke.io/internal-load-balancer-allow-global-access: "true"
 control:
+  config: { trusted_proxies: [35.191.0.0/16, 130.211.0.0/22] }
   zoneSpread: hard # only for a first install
 networkPolicy:
   enabled: true

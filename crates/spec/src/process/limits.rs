@@ -21,8 +21,8 @@ pub struct Limits {
     /// Time from the first byte of a request to the end of its headers.
     #[default(Duration::from_secs(10))]
     pub header_read: Duration,
-    /// Time after which an idle keep-alive connection is closed.
-    #[default(Duration::from_secs(75))]
+    /// Time after which an idle keep-alive connection is closed. Keep it above that of your load balancer: Google's is 600 s.
+    #[default(Duration::from_secs(620))]
     pub idle: Duration,
     /// Maximum request body.
     #[serde(with = "As::<Size>")]
