@@ -9,6 +9,7 @@
 //! | `work/ID/…` | the log of that batch, its jobs at vendors, and the request to cancel it |
 //! | `expiry/HOUR/ID` | the names to delete after that hour |
 //! | `probe/N` | nothing; edges write it to see that they can |
+//! | `probe/once` | nothing; edges create it again to see that the store refuses that |
 //!
 //! `KEY` and `WORKSPACE` are keyed hashes. The names of a client's objects are made from its own key, so no ID leads to those of another.
 
@@ -33,7 +34,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tidegate_runtime::Clock;
 use tidegate_wire::{ErrorType, RequestError};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, OnceCell};
 
 use crate::config::FilesConfig;
 use crate::error::EdgeError;
@@ -53,6 +54,8 @@ pub(crate) struct Files {
     /// See [`Promised`].
     promised: AtomicU64,
     retention: Duration,
+    /// See [`Files::creates_once`].
+    creates_once: OnceCell<bool>,
     /// The batches that were created here, and that no edge has begun.
     pub(crate) created: parking_lot::Mutex<Vec<String>>,
     /// Those that were cancelled here before any edge began them.
@@ -110,6 +113,7 @@ impl Files {
             directory: config.directory.clone(),
             promised: AtomicU64::new(0),
             retention: config.retention,
+            creates_once: OnceCell::new(),
             created: parking_lot::Mutex::default(),
             cancelled: parking_lot::Mutex::default(),
             changed: Notify::new(),
@@ -138,6 +142,25 @@ impl Files {
             Err(object_store::Error::AlreadyExists { .. }) => Ok(false),
             put => Ok(put.map(|_| true)?),
         }
+    }
+
+    /// Whether [`Files::create`] works as it says. Some stores ignore the condition, as Google Cloud Storage does, and some reject it.
+    pub(crate) async fn creates_once(&self) -> Result<bool> {
+        let test = async || {
+            for _ in 0..2 {
+                match self.create("probe/once", Bytes::new()).await {
+                    Ok(true) => {}
+                    Ok(false) => return Ok(true),
+                    Err(StoreError::Failed(problem)) if problem.contains("501 Not Implemented") || problem.contains("NotImplemented") => {
+                        break;
+                    }
+                    Err(error) => return Err(error),
+                }
+            }
+            tracing::warn!("batches are refused, because the store of `files.objects` does not support `If-None-Match` on writes");
+            Ok(false)
+        };
+        self.creates_once.get_or_try_init(test).await.copied()
     }
 
     pub(crate) async fn get_json<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>> {

@@ -81,6 +81,11 @@ pub(super) async fn respond(
     let owner = Owner::of(&shared.storage, account.organisation.as_deref(), account.workspace.as_deref(), principal.counted_as());
     let asked = Asked { shared, files, connection, head: &head, principal, account, owner, now: shared.clock.unix_seconds() };
     let note_download = |operation| security::downloaded(connection.client, &asked.principal, operation, id);
+    if matches!(operation, Operation::Create(_)) && !Box::pin(files.creates_once()).await? {
+        let message = "Batches cannot run on this gateway, because its object store lacks conditional writes (`If-None-Match`). Send the \
+            requests one by one, or ask the operator for another store in `files`.";
+        return Err(RequestError::of(ErrorType::InvalidRequest, message).into());
+    }
     let json = match operation {
         Operation::Upload => Box::pin(files::upload(&asked, body)).await?,
         Operation::ListFiles => files::list(&asked).await?,
