@@ -138,11 +138,23 @@ impl Meters {
         user.is_some_and(|user| user.is_throttled) && !self.is_light(flow)
     }
 
+    /// Whether a user sends few requests while another one floods. Their size does not count, because those of an agent are large.
+    pub(crate) fn is_beside_flood(&self, flow: Flow) -> bool {
+        let users = self.workspaces.iter().flat_map(|(workspace, all)| all.users.keys().map(|user| (*workspace, *user)));
+        let mut others = users.map(|(workspace, user)| Flow { workspace, user, ..flow }).filter(|other| *other != flow);
+        self.is_light_by(flow, Amounts::requests) && others.any(|other| self.floods(other))
+    }
+
     /// Whether a user asks for clearly less than an equal part of all demand, or its workspace does.
     fn is_light(&self, flow: Flow) -> bool {
+        self.is_light_by(flow, Amounts::dominant)
+    }
+
+    /// `measure` picks one of the user's shares of the amounts.
+    fn is_light_by(&self, flow: Flow, measure: fn(Amounts) -> f64) -> bool {
         let Some(workspace) = self.workspaces.get(&flow.workspace) else { return false };
         let of_workspace = workspace.offered.iter().fold(Amounts::default(), |sum, rate| sum + rate.latest());
-        let is_small = |part: Amounts, whole: Amounts| part.over(whole).dominant() < LIGHT_PART;
+        let is_small = |part: Amounts, whole: Amounts| measure(part.over(whole)) < LIGHT_PART;
         let of_user = workspace.users.get(&flow.user).map(|user| user.offered.latest()).unwrap_or_default();
         let count = |all: usize| all.clamp(2, MOST_COMPARED) as f64;
         is_small(of_workspace * count(self.workspaces.len()), self.offered.latest())

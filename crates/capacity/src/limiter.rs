@@ -207,10 +207,15 @@ impl<T> Limiter<T> {
         claim
     }
 
-    /// Whether this request's 429 is caused by another user's flood, which is held back now.
-    #[must_use]
-    pub fn is_crowded_out(&self, claim: &Claim) -> bool {
-        self.is_pacing() && !self.meters.floods(claim.flow)
+    /// When to send a request again whose 429 is caused by another user's flood; `None` if it is not, or if it has `waited` long enough.
+    ///
+    /// That does not depend on a learned limit. Learning takes seconds, and at a small account those are a large part of an agent's requests.
+    pub fn retry_in(&mut self, claim: &Claim, waited: Duration, now: Duration) -> Option<Duration> {
+        self.advance(now);
+        let is_protected = self.is_pacing() && !self.meters.floods(claim.flow);
+        let is_crowded_out = is_protected || (!self.throttle.is_disproved(now) && self.meters.is_beside_flood(claim.flow));
+        let pause = self.throttle.pause(now).max(SHORTEST_RETRY);
+        (self.source == Source::Learned && is_crowded_out && waited + pause <= LONGEST_CROWDED_OUT).then_some(pause)
     }
 
     fn is_pacing(&self) -> bool {
@@ -406,6 +411,9 @@ const TARGET_OF_FIXED_WINDOW: f64 = 0.9;
 const TICK: Duration = Duration::from_millis(250);
 /// The default wait of the class `standard`.
 const LONGEST_BURST: Duration = Duration::from_secs(10);
+/// As long as the class `standard` waits for a pool.
+const LONGEST_CROWDED_OUT: Duration = Duration::from_secs(10);
+const SHORTEST_RETRY: Duration = Duration::from_millis(500);
 const LEASE_DELAY: Duration = Duration::from_secs(2);
 /// Three missed reports of an idle edge.
 const STALE_LEASE: Duration = Duration::from_secs(10);

@@ -38,6 +38,11 @@ impl Throttle {
         self.limit(now).is_none() && (self.began.is_none() || now > self.blocked_until + MEMORY)
     }
 
+    /// Whether sending less has lately not helped.
+    pub(crate) fn is_disproved(&self, now: Duration) -> bool {
+        now < self.disproved_until
+    }
+
     /// What is left of the pause after the last 429.
     pub(crate) fn pause(&self, now: Duration) -> Duration {
         self.blocked_until.saturating_sub(now)

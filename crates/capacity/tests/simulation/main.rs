@@ -106,6 +106,40 @@ fn without_a_pool_a_light_workspace_is_still_served() {
     }
 }
 
+/// The account has a bucket of one second. Counting begins with the flood, so the time of learning counts too.
+#[test]
+fn without_a_pool_an_agent_is_served_from_the_start_of_a_flood() {
+    const TOKENS_OF_A_REQUEST: u64 = 3_500;
+    for per_second in [3, 5, 10, 50] {
+        let from_start = |workspace, rate| Client { begins: world::WARM_UP as f64, ..Client::of(workspace, Standard, rate).at(&[0]) };
+        let scenario = Scenario {
+            has_pool: false,
+            vendor: Vendor::Provisioned(1.0),
+            tokens_per_minute: per_second * 60 * TOKENS_OF_A_REQUEST,
+            seconds: 20,
+            ..Scenario::of([from_start(1, 2.0 / per_second as f64), from_start(2, 4.0)])
+        };
+        let failed: Vec<u64> = (0..100).filter(|seed| world::run(&scenario, *seed).clients[0].success() < 0.9).collect();
+        assert!(failed.len() <= 5, "{per_second} requests a second, seeds {failed:?}");
+    }
+}
+
+#[test]
+fn only_a_light_user_beside_a_flood_tries_again_and_not_for_ever() {
+    let mut limiter = Limiter::<()>::new(Pool::default(), Duration::ZERO);
+    let second = Duration::from_secs(1);
+    let [agent, bulk] = [1, 2].map(|user| Flow { user, ..Flow::default() });
+    let large = limiter.offer(agent, 100_000, None, Duration::ZERO);
+    limiter.rejected(agent, second, Duration::ZERO);
+    assert_eq!(limiter.retry_in(&large, Duration::ZERO, Duration::ZERO), None, "alone, it has caused its own 429");
+
+    let small = (0..10).map(|_| limiter.offer(bulk, 10, None, Duration::ZERO)).fold(large, |_, claim| claim);
+    limiter.rejected(bulk, second, Duration::ZERO);
+    assert_eq!(limiter.retry_in(&large, Duration::ZERO, Duration::ZERO), Some(second));
+    assert_eq!(limiter.retry_in(&large, 10 * second, Duration::ZERO), None, "it has waited long enough");
+    assert_eq!(limiter.retry_in(&small, Duration::ZERO, Duration::ZERO), None, "the flood is told at once");
+}
+
 #[test]
 fn a_pool_with_room_delays_nobody() {
     let scenario = Scenario::of([Client::of(1, Standard, 0.2), Client::of(2, Batch, 0.2).at(&[3])]);

@@ -81,6 +81,7 @@ enum Event {
     Release(usize),
     Expire(Ticket, Request),
     Unblock(Request),
+    Retry(Request),
     Throttled(Request, Duration),
     Finish(Request),
     Report(usize),
@@ -186,6 +187,10 @@ impl World<'_> {
             Event::Expire(ticket, request) if self.edges[request.edge].limiter.leave(ticket) => self.reject(&request),
             Event::Expire(..) => {}
             Event::Unblock(request) => self.admit(request),
+            Event::Retry(request) => {
+                let claim = self.edges[request.edge].limiter.pass(request.claim);
+                self.send(Request { claim, ..request });
+            }
             Event::Throttled(request, block) => {
                 let edge = &mut self.edges[request.edge];
                 edge.limiter.settle(&request.claim, None, now);
@@ -193,8 +198,8 @@ impl World<'_> {
                 edge.blocked_until = now + block;
                 if self.scenario.has_pool {
                     self.admit(request);
-                } else if edge.limiter.is_crowded_out(&request.claim) && now + block <= request.arrived + Duration::from_millis(1_100) {
-                    self.after(block.as_secs_f64(), Event::Unblock(request));
+                } else if let Some(pause) = edge.limiter.retry_in(&request.claim, now - request.arrived, now) {
+                    self.after(pause.as_secs_f64(), Event::Retry(request));
                 } else {
                     self.reject(&request);
                 }

@@ -274,12 +274,20 @@ async fn outlast_block(generation: &mut Generation, load: Load) -> Option<Option
     let (until, endpoint, credential): (Timestamp, _, _) = generation.plan()?.first_unblocked(&state.snapshot, &state.health, now)?;
     let limit = state.target(endpoint).limits.get()?.of(credential)?;
     let claim = generation.claim(&limit, load.max_output);
-    let is_crowded_out = limit.gate.with(|limiter, _| limiter.is_crowded_out(&claim));
-    if until.since(now) > max_wait(generation, &limit) || !(is_crowded_out || limit.pool.is_some()) {
+    let waited = generation.passes().waited;
+    let retry_in = limit.gate.with(|limiter, now| limiter.retry_in(&claim, waited, now));
+    // A batch's line waits for the whole pause, and is tried again by its batch.
+    let is_of_client = !context.is_internal && generation.deferral().is_none();
+    let (pause, longest) = match retry_in {
+        None if limit.pool.is_none() => return None,
+        Some(pause) if limit.pool.is_none() && is_of_client => (pause, generation.deadline().since(now) / 2),
+        Some(_) | None => (until.since(now), max_wait(generation, &limit)),
+    };
+    if pause > longest {
         return None;
     }
     // Timers may be a millisecond early by the edge's clock.
-    tokio::time::sleep(until.since(now) + LEAST_WAIT).await;
+    tokio::time::sleep(pause + LEAST_WAIT).await;
     generation.waited(generation.now().since(now));
     generation.plan()?.reopen(endpoint, credential);
     Some(limit.pool.is_none().then(|| limit.gate.pass(claim)))
