@@ -99,6 +99,19 @@ impl Facts {
         Ok(())
     }
 
+    /// Whether a finished response has neither output nor output tokens, and no limit, filter or refusal explains that.
+    pub fn is_unexplained_empty(&self) -> bool {
+        if self.content_seen || self.has_refusal {
+            return false;
+        }
+        let Some(reason) = self.finish_reason else { return true };
+        // An unknown word counts as `Stop`, and may be that of a new filter.
+        let is_normal =
+            self.native_finish_reason.as_deref().is_none_or(|word| NORMAL_STOPS.iter().any(|one| one.eq_ignore_ascii_case(word)));
+        let has_tokens = self.usage.is_some_and(|usage| usage.completion_tokens > 0);
+        matches!(reason, FinishReason::Stop | FinishReason::ToolCalls) && is_normal && !has_tokens && self.stop_sequence.is_none()
+    }
+
     pub fn extras(&mut self) -> &mut Extras {
         self.extras.get_or_insert_default()
     }
@@ -166,6 +179,8 @@ fn updated(earlier: &Usage, later: &Usage) -> Usage {
 /// The unit for tokens that only a reported total has. They are priced as input or output; the unit has no price, which flags the record.
 pub const UNEXPLAINED_TOKENS: &str = "unexplained_tokens";
 
+/// The providers' words for a model that has ended its turn by itself.
+const NORMAL_STOPS: [&str; 8] = ["stop", "end_turn", "completed", "complete", "eos", "eos_token", "tool_calls", "tool_use"];
 /// Providers choose the names of some units. Those beyond this number become the unit `other`, which has no price.
 const MAX_UNITS: usize = 32;
 

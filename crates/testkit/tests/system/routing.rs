@@ -4,6 +4,7 @@ mod accounts;
 mod balance;
 mod breakers;
 mod decision;
+mod empty;
 mod models;
 mod needs;
 mod preferences;

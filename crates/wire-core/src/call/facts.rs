@@ -253,6 +253,15 @@ impl RequestFacts {
         self.prompt.turn
     }
 
+    /// The sequences of `stop` that are not empty.
+    pub fn stop_sequences(&self) -> Vec<String> {
+        let Some(raw) = self.raw(Field::Stop) else { return Vec::new() };
+        let one = || tidegate_json::from_str(raw).map(|one: String| vec![one]);
+        let mut sequences: Vec<String> = tidegate_json::from_str(raw).or_else(|_| one()).unwrap_or_default();
+        sequences.retain(|sequence| !sequence.is_empty());
+        sequences
+    }
+
     /// `service_tier`.
     pub fn service_tier(&self) -> Option<&str> {
         self.text(&self.settings.service_tier)

@@ -18,6 +18,7 @@ use crate::{
         api::{Api, InPath},
         call::{Body, ChatCall, ReadLimits, RequestFacts, not_json},
         error::RequestError,
+        facts::Facts,
         field::Field,
         provider::ProviderInfo,
         quirks::Quirks,
@@ -154,6 +155,18 @@ impl Call {
             Self::Native(call) => call.change_translation(remove).map(Self::Native),
             Self::Embeddings(_) | Self::Rerank(_) | Self::Media(_) => Ok(self),
         }
+    }
+
+    /// Whether the finished response with these `facts` has failed, because it has nothing that this request could have asked for.
+    #[inline]
+    pub fn is_failed_as_empty(&self, facts: &Facts) -> bool {
+        if !facts.is_unexplained_empty() {
+            return false;
+        }
+        // Only Anthropic's word tells the end of a turn from a stop sequence, whose tokens some providers do not count.
+        let may_be_stop_sequence = !self.stop_sequences().is_empty() && facts.native_finish_reason.as_deref() != Some("end_turn");
+        let warms_cache = self.paid_options().is_some_and(|paid| paid.warms_cache);
+        facts.finish_reason.is_none() || !(may_be_stop_sequence || warms_cache)
     }
 
     /// Whether it is a request of the Responses API whose last item asks for compaction.

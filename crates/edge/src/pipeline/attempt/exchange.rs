@@ -85,8 +85,7 @@ async fn open_stream(
             .map_err(|failure| over_own_limit(*failure, rate))?;
         let Some(data) = body.data().await else {
             let ended = reader.end_into(&mut first);
-            // A response without content is only a response when the provider says why it is empty.
-            if ended.is_ok() && reader.facts().finish_reason.is_some() && reader.facts().usage.is_some() {
+            if ended.is_ok() && !ask.call.is_failed_as_empty(reader.facts()) {
                 break true;
             }
             let failure = ended.err().unwrap_or_else(|| seen(FailureKind::Empty, "the response was empty"));
@@ -104,7 +103,7 @@ async fn open_stream(
         if progress.content {
             break progress.finished;
         }
-        if progress.finished && reader.facts().finish_reason.is_none() {
+        if progress.finished && ask.call.is_failed_as_empty(reader.facts()) {
             return Err(empty(reader.facts(), rate));
         }
         if progress.finished {
@@ -164,7 +163,7 @@ async fn read_whole(
     };
     let completion = completion.map_err(|failure| billed(reported(failure, target, rate), &Facts::default()))?;
     let facts = completion.facts();
-    if !facts.content_seen && facts.finish_reason.is_none() {
+    if ask.call.is_failed_as_empty(facts) {
         return Err(empty(facts, rate));
     }
     let details = AttemptDetails::of_response(facts, rate);
