@@ -49,6 +49,11 @@ impl Untranslatable {
         self.needed.get_or_insert_with(|| Box::new(RequestError::invalid(param, message)));
     }
 
+    /// Notes a part that cannot be translated because of `error`. A provider of the client's API may know its form, and gets it as it is.
+    pub fn pass_on(&mut self, error: RequestError) {
+        self.needed.get_or_insert_with(|| Box::new(error));
+    }
+
     pub fn paid(&mut self) -> &mut PaidOptions {
         self.paid.get_or_insert_default()
     }

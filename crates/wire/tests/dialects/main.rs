@@ -5,10 +5,12 @@
 mod apis;
 mod completions;
 mod converse;
+mod exchange;
 mod golden_openai_chat;
 mod golden_translated;
 mod hidden_reasoning;
 mod media;
+mod passed_on;
 mod prompt_prefix;
 mod properties;
 mod texts;

@@ -153,6 +153,8 @@ fn what_only_converse_can_express_needs_a_provider_of_converse() {
     for (block, param) in [
         (json!({ "text": "a" }), None),
         (json!({ "video": {} }), Some("messages[0].content")),
+        (json!({ "document": { "format": "pptx", "name": "a", "source": { "bytes": "AAAA" } } }), Some("messages[0].content")),
+        (json!({ "image": { "format": "png", "source": { "handle": "a" } } }), Some("messages[0].content")),
         (json!({ "guardContent": { "text": { "text": "a", "qualifiers": ["query"] } } }), Some("messages[0].content")),
         (nested, Some("messages[0].content.toolResult.content")),
     ] {

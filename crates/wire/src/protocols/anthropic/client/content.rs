@@ -294,20 +294,17 @@ impl Writer<'_, '_, '_> {
     fn part(&mut self, block: &Block<'_>, path: &At<'_>) -> Result<(), RequestError> {
         match (&*block.kind, block) {
             ("text", Block { text: Some(text), .. }) => write_text(*text, block.cache_control, self.json),
-            ("image" | "document", Block { source: Some(source), .. }) => {
-                let source: Source<'_> = self
-                    .message
-                    .part(source)
-                    .read()
-                    .map_err(|_| RequestError::invalid(format!("{path}.source"), "`source` must be an object with a `type`"))?;
-                self.media(block, &source, path)?;
-            }
+            ("image" | "document", Block { source: Some(source), .. }) => match self.message.part(source).read::<Source<'_>>() {
+                Ok(source) => self.media(block, &source, path)?,
+                Err(_) => self.pass_on_media(block, path),
+            },
             ("search_result", Block { source: Some(source), content: Some(content), .. }) => {
                 let found: String =
                     blocks(self.message.part(content), path)?.iter().filter_map(|block| Some(block.text?.decode().into_owned())).collect();
                 let title = block.title.map(JsonStr::decode).unwrap_or_default();
                 self.tell(&format!("{title} ({}):\n{found}", source.get().trim_matches('"')), block);
             }
+            ("image" | "document", _) => self.pass_on_media(block, path),
             _ => leave_out(block, path, self.lost),
         }
         Ok(())
@@ -338,15 +335,9 @@ impl Writer<'_, '_, '_> {
                 self.lost.need(path.to_string(), "only Anthropic can read a file that is stored there; send it inline or by URL");
                 return Ok(());
             }
-            (kind, _) if !["base64", "url", "text", "content", "file"].contains(&kind) => {
-                self.lost.need(format!("{path}.source"), "only Anthropic-compatible endpoints accept a source of this type");
-                return Ok(());
-            }
             _ => {
-                return Err(RequestError::invalid(
-                    format!("{path}.source"),
-                    "expected a source of type base64, url, text, content or file",
-                ));
+                self.pass_on_media(block, path);
+                return Ok(());
             }
         };
         let json = &mut *self.json;
@@ -369,6 +360,16 @@ impl Writer<'_, '_, '_> {
         json.close_object();
         end_part(block.cache_control, json);
         Ok(())
+    }
+
+    /// An image or a document whose source has a form that is not known here.
+    fn pass_on_media(&mut self, block: &Block<'_>, path: &At<'_>) {
+        let message = "only Anthropic-compatible endpoints accept this form of a source. Others need base64, url, text or content";
+        self.lost.need(format!("{path}.source"), message);
+        // It is never sent. Routing, limits and prices count the medium by it.
+        self.json.open_object();
+        self.json.string_at("type", if &*block.kind == "image" { "image_url" } else { "file" });
+        self.json.close_object();
     }
 
     fn tell(&mut self, text: &str, block: &Block<'_>) {
@@ -441,7 +442,7 @@ fn blocks<'a>(raw: Checked<'a>, path: &At<'_>) -> Result<Vec<Block<'a>>, Request
         block
             .read()
             .ok()
-            .or_else(|| Some(Block::of_type(block.read::<Typed<'a>>().ok().filter(|block| !KNOWN_TYPES.contains(&&*block.kind))?.kind)))
+            .or_else(|| Some(Block::of_type(block.read::<Typed<'a>>().ok().filter(|block| !CHECKED_TYPES.contains(&&*block.kind))?.kind)))
     };
     let blocks = raw.read().ok().or_else(|| raw.list(read));
     blocks.ok_or_else(|| path.invalid("must be a text or a list of blocks"))
@@ -470,6 +471,9 @@ impl<'a> Block<'a> {
 
 /// The types of blocks that are translated.
 const KNOWN_TYPES: [&str; 8] = ["text", "image", "document", "search_result", "thinking", "redacted_thinking", "tool_use", "tool_result"];
+
+/// The gateway reads these itself, so their form is checked. Others may have any form for a provider of this API.
+const CHECKED_TYPES: [&str; 5] = ["text", "thinking", "redacted_thinking", "tool_use", "tool_result"];
 
 /// Begins the result of a tool that failed.
 pub(super) const FAILED: &str = "The tool failed:";

@@ -281,7 +281,7 @@ impl<'a> Content<'a> {
         match (block.kind.string()?, block.text.string()) {
             (b"text", Some(text)) => prompt.text_part(&[text]),
             (b"image" | b"document", _) if block.source.is_given() => self.sources.get(block.source_index?)?.count(block, prompt)?,
-            (b"search_result", _) => return None,
+            (b"image" | b"document" | b"search_result", _) => return None,
             _ => prompt.lose(),
         }
         Some(())

@@ -184,8 +184,8 @@ impl<'a> Messages<'_, '_, 'a> {
                     let at = At::Element(at, part.index);
                     match part.data {
                         Data::Nothing => part.text.into_iter().for_each(|text| media::write_text(text, self.json)),
-                        Data::Inline(data) => media::write_inline(data, &At::JsonField(&at, "inlineData"), self.json)?,
-                        Data::File(data) => media::write_file(data, &At::JsonField(&at, "fileData"), self.json, self.lost)?,
+                        Data::Inline(data) => media::write_inline(data, &At::JsonField(&at, "inlineData"), self.json, self.lost),
+                        Data::File(data) => media::write_file(data, &At::JsonField(&at, "fileData"), self.json, self.lost),
                         Data::Call(_) => {
                             return Err(At::JsonField(&at, "functionCall").invalid("belongs to a content with the role `model`"));
                         }
@@ -224,8 +224,8 @@ impl<'a> Messages<'_, '_, 'a> {
                 for (index, part) in elements(parts, &at)?.enumerate() {
                     let at = At::Element(&at, index);
                     match read_part(part, &at, self.lost)?.data {
-                        Data::Inline(data) => media::write_inline(data, &At::JsonField(&at, "inlineData"), self.json)?,
-                        Data::File(data) => media::write_file(data, &At::JsonField(&at, "fileData"), self.json, self.lost)?,
+                        Data::Inline(data) => media::write_inline(data, &At::JsonField(&at, "inlineData"), self.json, self.lost),
+                        Data::File(data) => media::write_file(data, &At::JsonField(&at, "fileData"), self.json, self.lost),
                         Data::Nothing | Data::Call(_) | Data::Response(_) => self.lost.note("contents"),
                     }
                 }
@@ -367,7 +367,8 @@ fn read_part<'a>(raw: Checked<'a>, at: &At<'_>, lost: &mut Untranslatable) -> Re
             }
         };
         if !matches!(part.data, Data::Nothing) {
-            return Err(at.invalid("holds more than one kind of data"));
+            lost.pass_on(at.invalid("holds more than one kind of data"));
+            continue;
         }
         part.data = data;
     }

@@ -22,7 +22,14 @@ pub(super) fn write_text(text: JsonStr<'_>, json: &mut Json<'_>) {
 }
 
 /// Writes a medium that is sent with its data.
-pub(super) fn write_inline(raw: Checked<'_>, at: &At<'_>, json: &mut Json<'_>) -> Result<(), RequestError> {
+pub(super) fn write_inline(raw: Checked<'_>, at: &At<'_>, json: &mut Json<'_>, lost: &mut Untranslatable) {
+    if let Err(error) = translate_inline(raw, at, json, lost) {
+        lost.pass_on(error);
+    }
+}
+
+/// Writes nothing if it fails.
+fn translate_inline(raw: Checked<'_>, at: &At<'_>, json: &mut Json<'_>, lost: &mut Untranslatable) -> Result<(), RequestError> {
     let mut media_type = None;
     let mut data = None;
     let mut name = None;
@@ -32,7 +39,7 @@ pub(super) fn write_inline(raw: Checked<'_>, at: &At<'_>, json: &mut Json<'_>) -
             "mimeType" => media_type = Some(string(value, &at)?.decode()),
             "data" => data = Some(string(value, &at)?),
             "displayName" => name = Some(string(value, &at)?),
-            _ => return Err(at.invalid("is not known here")),
+            _ => lost.pass_on(at.invalid("is a field that only Gemini API endpoints accept")),
         }
     }
     let media_type = media_type.ok_or_else(|| At::JsonField(at, "mimeType").invalid("is required"))?;
@@ -69,7 +76,14 @@ pub(super) fn write_inline(raw: Checked<'_>, at: &At<'_>, json: &mut Json<'_>) -
 }
 
 /// Writes a medium that is sent as an address.
-pub(super) fn write_file(raw: Checked<'_>, at: &At<'_>, json: &mut Json<'_>, lost: &mut Untranslatable) -> Result<(), RequestError> {
+pub(super) fn write_file(raw: Checked<'_>, at: &At<'_>, json: &mut Json<'_>, lost: &mut Untranslatable) {
+    if let Err(error) = translate_file(raw, at, json, lost) {
+        lost.pass_on(error);
+    }
+}
+
+/// Writes nothing if it fails.
+fn translate_file(raw: Checked<'_>, at: &At<'_>, json: &mut Json<'_>, lost: &mut Untranslatable) -> Result<(), RequestError> {
     let mut media_type = None;
     let mut address = None;
     let mut name = None;
@@ -79,7 +93,7 @@ pub(super) fn write_file(raw: Checked<'_>, at: &At<'_>, json: &mut Json<'_>, los
             "mimeType" => media_type = Some(string(value, &at)?.decode()),
             "fileUri" => address = Some(string(value, &at)?),
             "displayName" => name = Some(string(value, &at)?),
-            _ => return Err(at.invalid("is not known here")),
+            _ => lost.pass_on(at.invalid("is a field that only Gemini API endpoints accept")),
         }
     }
     let address = address.ok_or_else(|| At::JsonField(at, "fileUri").invalid("is required"))?;

@@ -1,7 +1,7 @@
 //! Reads the routing facts from the client's own bytes, in the pass that checks them as JSON.
 //!
 //! This follows what [`super::input`] and [`super::tools`] write. It leaves to them: reasoning signed by another vendor, compaction, tools that are
-//! defined in several lists, and a message between a call and its output.
+//! defined in several lists, a message between a call and its output, and audio in a data URL.
 
 use std::ops::Range;
 
@@ -374,6 +374,7 @@ impl<'a> Part<'a> {
             b"filename" => scanner.string(&mut part.filename),
             b"input_audio" => scanner.opaque_object(&mut part.input_audio),
             b"cache_control" => scanner.opaque_object(&mut part.cache_control),
+            b"audio_url" => None,
             _ => scanner.skip(),
         })?;
         Some(part)
@@ -390,7 +391,7 @@ impl<'a> Part<'a> {
         }
         match self.kind.string()? {
             b"input_image" if self.file_id.is_given() => prompt.lose(),
-            b"input_file" => {
+            b"input_file" if self.file_id.is_given() || self.file_data.is_given() || self.file_url.is_given() => {
                 let data = if self.file_data.is_given() { self.file_data } else { self.file_url };
                 prompt.media_part(Modality::File, &object(&[("filename", self.filename), ("file_id", self.file_id), ("file_data", data)]));
             }

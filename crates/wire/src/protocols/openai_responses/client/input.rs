@@ -107,6 +107,8 @@ struct Part<'a> {
     #[serde(borrow, default)]
     input_audio: Option<&'a RawValue>,
     #[serde(borrow, default)]
+    audio_url: Option<JsonStr<'a>>,
+    #[serde(borrow, default)]
     encrypted_content: Option<JsonStr<'a>>,
     #[serde(borrow, default)]
     cache_control: Option<&'a RawValue>,
@@ -364,7 +366,7 @@ impl<'a> Messages<'_, '_, 'a> {
                 self.lost.need(path.to_string(), "only OpenAI can read an image that is stored there; send it as a data URL or by URL");
                 return Ok(());
             }
-            (Some("input_file"), _) => {
+            (Some("input_file"), _) if part.file_id.or(part.file_data).or(part.file_url).is_some() => {
                 json.open_object();
                 json.string_at("type", "file");
                 json.object_at("file");
@@ -382,16 +384,25 @@ impl<'a> Messages<'_, '_, 'a> {
                 json.string_at("type", "input_audio");
                 json.copy("input_audio", audio.get());
             }
-            (Some(kind), _) if !KNOWN_PARTS.contains(&kind) => {
+            (Some("input_audio"), Part { audio_url: Some(url), .. }) if let Some((format, data)) = audio_file(url.inner()) => {
+                json.open_object();
+                json.string_at("type", "input_audio");
+                json.object_at("input_audio");
+                json.inner_at("data", data.as_bytes());
+                json.string_at("format", format);
+                json.close_object();
+            }
+            (Some(kind), _) if let Some((_, in_chat)) = MEDIA_PARTS.iter().find(|(media, _)| *media == kind) => {
+                self.lost.need(path.to_string(), &format!("only Responses API endpoints accept this form of `{kind}`"));
+                // It is never sent. Routing, limits and prices count the medium by it.
+                json.open_object();
+                json.string_at("type", in_chat);
+            }
+            (Some(kind), _) if !TEXT_PARTS.contains(&kind) => {
                 self.lost.need(path.to_string(), "only Responses API endpoints accept a part of this type");
                 return Ok(());
             }
-            _ => {
-                return Err(RequestError::invalid(
-                    path.to_string(),
-                    "expected input_text, input_image, input_file or input_audio with its required fields",
-                ));
-            }
+            _ => return Err(RequestError::invalid(path.to_string(), "a part needs a `type`, and a part of text its `text`")),
         }
         if let Some(mark) = part.cache_control.filter(|mark| mark.get() != "null") {
             json.copy("cache_control", mark.get());
@@ -499,9 +510,23 @@ impl Call<'_> {
 
 fn parts<'a>(raw: Checked<'a>, path: &At<'_>) -> Result<Vec<Part<'a>>, RequestError> {
     let read =
-        |part: Checked<'a>| part.read().ok().or_else(|| Some(Part { kind: Some(other_type(part, &KNOWN_PARTS)?), ..Part::default() }));
+        |part: Checked<'a>| part.read().ok().or_else(|| Some(Part { kind: Some(other_type(part, &TEXT_PARTS)?), ..Part::default() }));
     let parts = raw.read().ok().or_else(|| raw.list(read));
     parts.ok_or_else(|| path.invalid("must be a text or a list of parts"))
+}
+
+/// The format and the base64 data of a data URL, if chat completions have a name for its media type. Raw PCM has none.
+fn audio_file(url: &str) -> Option<(&'static str, &str)> {
+    let DataUrl { media_type, data } = DataUrl::parse(url)?.ok()?;
+    let format = match media_type.strip_prefix("audio")?.trim_start_matches(['\\', '/']) {
+        "wav" | "x-wav" | "wave" => "wav",
+        "mpeg" | "mp3" => "mp3",
+        "mp4" | "m4a" | "x-m4a" => "m4a",
+        "ogg" => "ogg",
+        "webm" => "webm",
+        _ => return None,
+    };
+    Some((format, data))
 }
 
 /// The type of an object, unless it is one of the `known`.
@@ -511,7 +536,7 @@ fn other_type<'a>(object: Checked<'a>, known: &[&str]) -> Option<Text<'a>> {
 
 /// After so many messages, a call is taken to have no output.
 const MAX_HELD: usize = 16;
-/// The types of items and of parts that are translated.
+/// The types of items that are translated.
 const KNOWN_ITEMS: [&str; 8] = [
     "message",
     "function_call",
@@ -524,7 +549,10 @@ const KNOWN_ITEMS: [&str; 8] = [
 ];
 /// The steps of tools that the vendor has run itself.
 const VENDORS_STEPS: [&str; 5] = ["web_search_call", "file_search_call", "code_interpreter_call", "mcp_list_tools", "mcp_call"];
-const KNOWN_PARTS: [&str; 7] = ["input_text", "output_text", "text", "refusal", "input_image", "input_file", "input_audio"];
+/// The gateway reads these itself, so their form is checked.
+const TEXT_PARTS: [&str; 4] = ["input_text", "output_text", "text", "refusal"];
+/// The types of media, each with its type in chat completions.
+const MEDIA_PARTS: [(&str, &str); 3] = [("input_image", "image_url"), ("input_file", "file"), ("input_audio", "input_audio")];
 
 /// Begins a message from another agent. Its name follows.
 pub(super) const FROM_AGENT: &str = "Message from the agent ";

@@ -87,7 +87,7 @@ fn content(item: &Object<'_>, name: &str, role: TextRole, texts: &mut Collector)
     for content in item.all(name) {
         texts.content(content, role, TextForm::Whole, |part, texts| {
             texts.add(part, &["text", "refusal", "stdout", "stderr", "logs"], role, TextForm::Whole);
-            texts.file_urls(part, &["file_data", "file_url", "image_url"], role);
+            texts.file_urls(part, &["file_data", "file_url", "image_url", "audio_url"], role);
         });
     }
 }

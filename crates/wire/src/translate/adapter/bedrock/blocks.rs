@@ -105,7 +105,7 @@ impl<'w, 'b> Blocks<'w, 'b> {
             (_, "text") => self.text(value)?,
             (_, "guardContent") => self.guarded(value)?,
             (Place::System, _) => self.placeholder(&format!("has `{kind:.64}`")),
-            (_, "image") => self.image(value)?,
+            (_, "image") => self.image(value),
             (_, "document") => self.document(value)?,
             (_, "searchResult") => {
                 let [source, title, content, citations] = value.pick(["source", "title", "content", "citations"]);
@@ -195,13 +195,17 @@ impl<'w, 'b> Blocks<'w, 'b> {
         if qualifiers.items().any(|qualifier| word(qualifier) != "guard_content") {
             self.only_converse("has `guardContent` for a grounding check");
         }
-        if given(image).is_some() { self.image(image) } else { self.text(inner) }
+        if given(image).is_none() {
+            return self.text(inner);
+        }
+        self.image(image);
+        Ok(())
     }
 
-    fn image(&mut self, image: Checked<'_>) -> Result<(), RequestError> {
+    fn image(&mut self, image: Checked<'_>) {
         let [format, source] = image.pick(["format", "source"]);
         self.json.string_at("type", "image");
-        self.encoded(&format!("image/{:.16}", word(format)), source)
+        self.encoded(&format!("image/{:.16}", word(format)), source);
     }
 
     fn document(&mut self, document: Checked<'_>) -> Result<(), RequestError> {
@@ -227,8 +231,11 @@ impl<'w, 'b> Blocks<'w, 'b> {
             }),
             format => {
                 let known = DOCUMENT_TYPES.iter().find(|(known, _)| *known == format).filter(|_| given(bytes).is_some());
-                let unknown = || self.invalid("has a document without `source.bytes`, or of an unknown `format`");
-                return self.encoded(known.ok_or_else(unknown)?.1, source);
+                match known {
+                    Some((_, media_type)) => self.encoded(media_type, source),
+                    None => self.only_converse("has a document without `source.bytes`, or of an unknown `format`"),
+                }
+                return Ok(());
             }
         };
         let text = text.ok_or_else(|| self.invalid("has a text document that is not base64"))?;
@@ -240,17 +247,16 @@ impl<'w, 'b> Blocks<'w, 'b> {
         Ok(())
     }
 
-    fn encoded(&mut self, media_type: &str, source: Checked<'_>) -> Result<(), RequestError> {
+    fn encoded(&mut self, media_type: &str, source: Checked<'_>) {
         let [bytes] = source.pick(["bytes"]);
         if !bytes.starts_with('"') {
-            return Err(self.invalid("has a file without `source.bytes`"));
+            return self.only_converse("has a file without `source.bytes`");
         }
         self.json.object_at("source");
         self.json.string_at("type", "base64");
         self.json.string_at("media_type", media_type);
         self.json.copy("data", &bytes);
         self.json.close_object();
-        Ok(())
     }
 
     fn reasoning(&mut self, reasoning: Checked<'_>) -> Result<(), RequestError> {
