@@ -174,6 +174,12 @@ impl Rules {
         !is_skipped && (provider.only.is_empty() || is_in(&provider.only))
     }
 
+    /// Whether only its author and the clouds serve the model with this slug.
+    pub(crate) fn is_closed(&self, model: &str) -> bool {
+        let name = model.rsplit('/').next().unwrap_or(model);
+        self.closed.iter().any(|pattern| glob::matches(pattern, name))
+    }
+
     /// Our name of a model's author, by the author as a list writes it, or else by the beginning of the model's name.
     pub(crate) fn author<'a>(&'a self, written: Option<&'a str>, name: &str) -> Option<&'a str> {
         match written.filter(|author| !matches!(*author, "models" | "routers" | "instant")) {

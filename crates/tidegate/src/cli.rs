@@ -314,6 +314,9 @@ pub(crate) struct CatalogUpdateArgs {
     /// The file is a whole catalog, as in the source tree, and not the differences from the built-in one.
     #[arg(long)]
     pub(crate) whole: bool,
+    /// Also write the reasoning efforts of the catalog's models to this file of the source tree.
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, requires = "whole")]
+    pub(crate) reasoning: Option<PathBuf>,
 }
 
 /// `tidegate catalog import`.

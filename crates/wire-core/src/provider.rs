@@ -11,6 +11,7 @@ use serde::Deserialize;
 use crate::{
     cloud::{Cloud, CloudApi},
     dialect::Dialect,
+    listed_reasoning,
     quirks::{Corrections, ModelName, NamePattern, Quirks},
     rate_limit::RateLimitScheme,
     vendor::{self, Tiers, Vendor},
@@ -156,6 +157,7 @@ impl ProviderInfo {
         for entry in vendor::entries_for(vendor, dialect, model) {
             quirks.correct(&entry.quirks);
         }
+        listed_reasoning::correct(&mut quirks, vendor, model);
         quirks.correct(&self.corrections.provider);
         for (_, corrections) in self.corrections.models.iter().filter(|(names, _)| model.is(names)) {
             quirks.correct(corrections);

@@ -1,14 +1,14 @@
 //! Capabilities of models and providers, as data: where each deviates from its dialect, and which API it uses for what.
 //!
 //! [`Quirks`] holds everything that an encoder needs to know about an endpoint. It is put together once, when the endpoint becomes known:
-//! from the [vendors' files](crate::vendor) and then an operator's [`Corrections`]; see
+//! from the [vendors' files](crate::vendor), the catalog's reasoning settings and then an operator's [`Corrections`]; see
 //! [`ProviderInfo::quirks_of`](crate::ProviderInfo::quirks_of). No request looks anything up by name.
 
 mod pattern;
 
 use std::num::NonZeroUsize;
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 pub use pattern::{BadPattern, ModelName, NamePattern};
 
@@ -345,7 +345,7 @@ pub enum ThinkingStyle {
 }
 
 /// How a model that thinks by effort is told not to.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum ThinkingOff {
@@ -443,6 +443,11 @@ impl Quirks {
         is_in(&self.rejects) && !(is_in(&self.accepts_without_reasoning) && can_be_off() && thinking() == Thinking::Off)
     }
 
+    /// Whether it accepts this effort.
+    pub fn takes(&self, effort: Effort) -> bool {
+        self.efforts.is_empty() || self.efforts.contains(&effort)
+    }
+
     /// Where chat completions get earlier reasoning. It is `AsReturned` only while nobody knows where that is.
     pub fn thoughts_in_chat(&self) -> ReasoningField {
         let unless_rejected =
@@ -470,13 +475,12 @@ impl Quirks {
     /// Whether a provider of the dialect `own` does exactly what was asked, and not only something similar.
     pub fn serves(&self, required: RequiredFeatures, own: Dialect) -> bool {
         let own = self.cloud_api.dialect().unwrap_or(own);
-        let takes = |effort| self.efforts.is_empty() || self.efforts.contains(&effort);
         let thinks = match required.thinking {
             Thinking::Unset | Thinking::Budget(_) => true,
-            Thinking::Effort(effort) => takes(effort),
+            Thinking::Effort(effort) => self.takes(effort),
             Thinking::Off if self.thinking_off == ThinkingOff::Never => false,
             Thinking::Off if matches!(own, Dialect::AnthropicMessages | Dialect::BedrockConverse) => true,
-            Thinking::Off => self.reasoning != ReasoningStyle::Effort || takes(Effort::None),
+            Thinking::Off => self.reasoning != ReasoningStyle::Effort || self.takes(Effort::None),
         };
         let calls = match self.forced_tools {
             ForcedTools::Always | ForcedTools::Unnamed => true,

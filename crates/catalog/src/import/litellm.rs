@@ -3,6 +3,7 @@
 mod capabilities;
 mod listings;
 mod options;
+mod reasoning;
 mod spelling;
 
 use std::collections::BTreeMap;
@@ -16,6 +17,7 @@ use crate::Listings;
 use crate::rules::RULES;
 use capabilities::Capabilities;
 pub use listings::listings;
+pub use reasoning::reasoning;
 use spelling::{Slugs, Spelling};
 
 /// One entry, as far as we use it. Everything is optional in the list.

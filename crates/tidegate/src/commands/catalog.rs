@@ -79,7 +79,8 @@ pub(super) fn update(args: &CatalogUpdateArgs, output: &mut Output) -> anyhow::R
         let changes = if args.file.exists() { read_changes(&args.file).map_err(anyhow::Error::msg)? } else { None };
         Listings::shipped().with(changes.as_ref().unwrap_or(Listings::shipped()))
     };
-    let list = litellm::listings(&price_list(&args.list).with_context(|| format!("read {}", args.list))?, &current, &today(), CREDIT)?;
+    let text = price_list(&args.list).with_context(|| format!("read {}", args.list))?;
+    let list = litellm::listings(&text, &current, &today(), CREDIT)?;
     if list.lines.is_empty() {
         bail!("{} has no price of a known provider. Is it LiteLLM's model_prices_and_context_window.json?", args.list);
     }
@@ -96,6 +97,11 @@ pub(super) fn update(args: &CatalogUpdateArgs, output: &mut Output) -> anyhow::R
         tidegate_durable::replace(&args.file, result.render().as_bytes(), tidegate_durable::Readers::Everybody)
             .with_context(|| format!("write {path}"))?;
         output.note(format_args!("wrote {path}"));
+        if let Some(file) = &args.reasoning {
+            tidegate_durable::replace(file, litellm::reasoning(&text, &result)?.as_bytes(), tidegate_durable::Readers::Everybody)
+                .with_context(|| format!("write {}", file.display()))?;
+            output.note(format_args!("wrote {}", file.display()));
+        }
     }
     Ok(ExitCode::SUCCESS)
 }

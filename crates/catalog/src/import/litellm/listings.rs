@@ -15,14 +15,14 @@ use crate::rules::{ProviderRules, RULES};
 use crate::{Listing, Listings, reviewed};
 
 /// An entry that the rules take.
-struct Candidate<'a> {
-    provider: &'a str,
+pub(super) struct Candidate<'a> {
+    pub(super) provider: &'a str,
     rules: &'a ProviderRules,
     /// Position of its list in the provider's `lists`.
     list: usize,
-    spelling: Spelling,
+    pub(super) spelling: Spelling,
     entry: Entry,
-    raw: &'a RawValue,
+    pub(super) raw: &'a RawValue,
     today: &'a str,
 }
 
@@ -59,7 +59,7 @@ pub fn listings(text: &str, current: &Listings, today: &str, source: &str) -> Re
     Ok(Listings::new(today, source, lines))
 }
 
-fn candidates<'a>(entries: &'a BTreeMap<String, Box<RawValue>>, today: &'a str) -> Vec<Candidate<'a>> {
+pub(super) fn candidates<'a>(entries: &'a BTreeMap<String, Box<RawValue>>, today: &'a str) -> Vec<Candidate<'a>> {
     let mut found = Vec::new();
     for (id, raw) in entries {
         let Ok(entry) = serde_json::from_str::<Entry>(raw.get()) else { continue };
@@ -77,7 +77,7 @@ fn candidates<'a>(entries: &'a BTreeMap<String, Box<RawValue>>, today: &'a str) 
 
 impl Candidate<'_> {
     /// Of two entries for one model, the greater is taken: one that is served and has a price, and the name without a date, or the latest date.
-    fn preference(&self, today: &str) -> impl Ord + use<> {
+    pub(super) fn preference(&self, today: &str) -> impl Ord + use<> {
         let Candidate { entry, spelling, .. } = self;
         let is_served = entry.deprecation_date.as_deref().is_none_or(|day| day > today);
         let is_priced = entry.tiered_pricing.is_some()
