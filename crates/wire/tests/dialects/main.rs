@@ -5,6 +5,7 @@
 mod apis;
 mod completions;
 mod converse;
+mod efforts;
 mod exchange;
 mod golden_openai_chat;
 mod golden_translated;

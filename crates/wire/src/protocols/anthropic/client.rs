@@ -13,6 +13,7 @@ mod history;
 mod request;
 mod response;
 mod stream;
+pub(crate) mod thinking;
 mod tool_calls;
 mod tools;
 mod usage;

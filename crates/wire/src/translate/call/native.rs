@@ -142,7 +142,10 @@ impl NativeCall {
     /// See [`Call::is_relayed_to`].
     pub(super) fn is_relayed_to(&self, quirks: &Quirks, provider: &ProviderInfo) -> bool {
         let Some(converse) = self.converse() else { return false };
-        let thinks_as_asked = || quirks.cloud_api != CloudApi::BedrockInvoke || messages::is_taken(&self.source, quirks);
+        let thinks_as_asked = || {
+            quirks.cloud_api != CloudApi::BedrockInvoke
+                || (messages::is_taken(&self.source, quirks) && messages::thinking::Replacements::of(&self.source, quirks).is_empty())
+        };
         converse.is_taken(self.facts(), quirks, provider) && (converse.needs_converse().is_some() || thinks_as_asked())
     }
     pub(crate) fn sent_field(&self, name: &str) -> Option<&str> {

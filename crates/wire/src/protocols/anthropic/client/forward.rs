@@ -15,6 +15,7 @@ use super::{
     History, beta_fields,
     history::{self, LateSystem},
     stream::stop,
+    thinking::Replacements,
     usage,
 };
 use crate::{
@@ -123,6 +124,10 @@ pub(crate) fn encode(
             "thinking" if lowered.is_some_and(|limit| budget(json_field.value.of(body)) >= limit.into()) => return Ok(None),
             _ => {}
         }
+    }
+    let keeps_thinking = ["thinking", "output_config"].iter().all(|name| !quirks.rejects(name, || call.thinking()));
+    if keeps_thinking && let Some(field) = Replacements::of(source, quirks).apply(source, quirks, &mut edits) {
+        changed.push(Change { field, instead: "the closest reasoning setting that the model supports is used" });
     }
     if beta_fields::applies_to(target) {
         let left_out = beta_fields::drop(body, &source.fields, target, &mut removed, &mut edits);
