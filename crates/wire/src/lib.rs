@@ -39,6 +39,7 @@ pub use model::{
     },
     rate_limit::{RateLimitScheme, RateLimits, rate_limits},
     reasoning::Effort,
+    rejected_effort::{rejected_effort, remove_effort},
     replay::without_usage,
     target::{ResponseForm, Target, UpstreamRequest},
     tools::{ToolCalls, ToolVerdict, violates_schema},

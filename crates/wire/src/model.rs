@@ -12,6 +12,7 @@ pub(crate) mod delta;
 pub(crate) mod event;
 pub(crate) mod keyed_queue;
 pub(crate) mod learned_quirks;
+pub(crate) mod rejected_effort;
 pub(crate) mod replay;
 pub(crate) mod response_options;
 pub(crate) mod schema;

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use parking_lot::Mutex;
 use tidegate_proto::v1::FieldRejection;
-use tidegate_wire::{Call, Corrections, Failure, Quirks, RejectedField, RejectedFields, rejected_field};
+use tidegate_wire::{Call, Corrections, Failure, Quirks, RejectedField, RejectedFields, rejected_effort, rejected_field, remove_effort};
 
 use crate::active_config::state::{RoutingState, Target};
 
@@ -30,7 +30,9 @@ struct Known {
 impl LearnedQuirks {
     /// Learns from an attempt that failed at `target` for a client with this `key`; `now` is in Unix seconds.
     pub(crate) fn learn_from(&self, target: &Target, call: &Call, key: u64, failure: &Failure, now: u64) {
-        let Some(field) = rejected_field(call, failure) else { return };
+        let corrected = self.corrected(target, || now);
+        let effort = rejected_effort(call, corrected.as_ref().unwrap_or_else(|| target.current_quirks()), failure);
+        let Some(field) = effort.or_else(|| rejected_field(call, failure)) else { return };
         let mut endpoints = self.endpoints.lock();
         let known =
             endpoints.entry(target.id).or_insert_with(|| Known { endpoint: target.name.clone(), rejections: RejectedFields::default() });
@@ -48,7 +50,7 @@ impl LearnedQuirks {
         }
         let now = now();
         let endpoints = self.endpoints.lock();
-        let fields: Vec<String> = endpoints
+        let mut fields: Vec<String> = endpoints
             .get(&target.id)?
             .rejections
             .holding(now)
@@ -60,6 +62,7 @@ impl LearnedQuirks {
             return None;
         }
         let mut quirks = target.current_quirks().clone();
+        fields.retain(|name| !remove_effort(&mut quirks, name));
         quirks.correct(&Corrections { also_rejects: fields, ..Corrections::default() });
         Some(quirks)
     }

@@ -8,6 +8,7 @@ use crate::model::{
     call::RequestFacts,
     failure::{Failure, FailureKind},
     field::Field,
+    rejected_effort::effort_named,
 };
 
 /// Number of keys that must get the same refusal.
@@ -92,7 +93,7 @@ impl RejectedFields {
             return None;
         }
         self.suspicions.remove(at);
-        let refusal = RejectedField { field, left_out: is_harmless(field), until: now + DAY };
+        let refusal = RejectedField { field, left_out: is_harmless(field) || effort_named(field).is_some(), until: now + DAY };
         self.learnt.retain(|old| old.until > now);
         self.learnt.push(refusal);
         Some(refusal)

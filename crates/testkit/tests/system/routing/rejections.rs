@@ -52,6 +52,23 @@ async fn what_three_clients_met_spares_the_fourth() {
 }
 
 #[tokio::test]
+async fn a_rejected_effort_is_replaced_by_the_nearest_and_others_stay() {
+    let error = json!({ "message": "Unsupported value: 'minimal' is not supported with this model.", "param": "reasoning_effort" });
+    let canned = Canned::start("400 Bad Request", &json!({ "error": error }).to_string()).await;
+    canned.only_to("\"minimal\"", &completion("well"));
+    let mesh = with_clients().provider("a", |p| p.served_by(&canned)).start().await;
+    let request = with("reasoning_effort", json!("minimal"));
+    for client in &CLIENTS[..3] {
+        assert_eq!(ask(&mesh, client, &request).await.status, 400, "{client}");
+    }
+    assert_eq!(learnt(&mesh).await, [("reasoning_effort=minimal".to_owned(), true)]);
+    let response = ask(&mesh, CLIENTS[3], &request).await;
+    assert_eq!((response.status, response.header("x-tidegate-changed")), (200, "reasoning"), "{}", response.text());
+    let response = ask(&mesh, CLIENTS[3], &with("reasoning_effort", json!("high"))).await;
+    assert_eq!((response.status, response.header("x-tidegate-changed")), (200, ""));
+}
+
+#[tokio::test]
 async fn requests_go_elsewhere_with_what_cannot_be_left_out() {
     let canned = rejecting("tools").await;
     let mesh = with_clients().provider("a", |p| p.served_by(&canned)).provider("b", costs("9")).start().await;
