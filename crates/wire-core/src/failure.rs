@@ -13,6 +13,7 @@ pub use crate::failure_kind::FailureKind;
 use crate::{error::ErrorType, provider::ProviderInfo, time};
 
 mod account;
+mod batch_size;
 mod error_body;
 mod meaning;
 mod output_room;

@@ -3,6 +3,7 @@
 //! No retry here: the plan decides whether there is a next attempt and where.
 
 mod balanced;
+mod embed;
 mod encode;
 mod exchange;
 mod failure;

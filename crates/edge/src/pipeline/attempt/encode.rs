@@ -53,9 +53,7 @@ pub(crate) async fn prepare(
     let state = &*generation.context.state;
     let target = state.target(attempt.endpoint);
     let dialect = form.dialect;
-    if (adaptation.adds_version || target.provider.needs_version.load(Ordering::Relaxed)) && !encoded.path.starts_with("//") {
-        encoded.path.insert_str(0, version(dialect));
-    }
+    add_version(&mut encoded.path, target, dialect, adaptation);
     let changes = encoded.changes();
     let outgoing = Outgoing {
         method: Method::POST,
@@ -69,6 +67,32 @@ pub(crate) async fn prepare(
     }
     generation.sent(changes);
     Ok(Prepared { form, stamp, context: Arc::clone(&generation.context), outgoing, attempt, conversation: generation.conversation() })
+}
+
+/// Encodes `ask` as a further request of the attempt that has sent `earlier`, with the same headers.
+pub(super) fn prepare_like(
+    earlier: &Prepared,
+    shared: &Shared,
+    ask: &AttemptInput,
+    adaptation: Adaptation,
+) -> Result<Prepared, Box<AttemptFailure>> {
+    let Prepared { context, attempt, .. } = earlier;
+    let (mut encoded, form) = encode_attempt(shared, &context.state, ask, attempt, adaptation).map_err(not_encodable)?;
+    add_version(&mut encoded.path, earlier.target(), form.dialect, adaptation);
+    let outgoing = Outgoing {
+        method: Method::POST,
+        uri: uri_of(earlier.target(), &encoded.path, context.state.credential_query(attempt.credential)).map_err(not_encodable)?,
+        body: SegmentBody::new(encoded.body),
+        headers: earlier.outgoing.headers.clone(),
+    };
+    let stamp = earlier.stamp.clone();
+    Ok(Prepared { form, stamp, context: Arc::clone(context), outgoing, attempt: *attempt, conversation: earlier.conversation })
+}
+
+fn add_version(path: &mut String, target: &Target, dialect: Dialect, adaptation: Adaptation) {
+    if (adaptation.adds_version || target.provider.needs_version.load(Ordering::Relaxed)) && !path.starts_with("//") {
+        path.insert_str(0, version(dialect));
+    }
 }
 
 /// The request in the dialect of the attempt's endpoint, and the form of its response.

@@ -4,27 +4,27 @@
 //! - A request is sent again if the provider's error says what to change.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 
-use futures_util::TryFutureExt;
-use futures_util::future::join_all;
-use tidegate_routing::{AttemptEnd, AttemptPlan};
+use tidegate_routing::AttemptPlan;
 use tidegate_wire::{Call, Dialect, Failure, FailureKind};
 
+use super::embed::{embed, with_batch};
 use super::encode::{Adaptation, output_limit, prepare};
-use super::exchange::exchange;
-use super::failure::failed;
 use super::{AttemptInput, Exchange, Failed, Found, Prepared, UpstreamResponse, overdue, settle};
 use crate::active_config::state::Target;
 use crate::pipeline::generation::Generation;
-use crate::traffic::failure::{AttemptFailure, seen};
-use crate::worker::Worker;
+use crate::traffic::failure::AttemptFailure;
 
 /// Whether another request could succeed after this failure.
 pub(super) fn may_help(failure: &Failure) -> bool {
     matches!(
         failure.kind,
-        FailureKind::ForeignReasoning | FailureKind::ContextLength | FailureKind::InvalidRequest | FailureKind::ModelNotFound | FailureKind::NotFound
+        FailureKind::ForeignReasoning
+            | FailureKind::ContextLength
+            | FailureKind::InvalidRequest
+            | FailureKind::ModelNotFound
+            | FailureKind::NotFound
     )
 }
 
@@ -87,12 +87,14 @@ pub(crate) async fn start(
     adaptation: Adaptation,
 ) -> Result<Exchange, Box<AttemptFailure>> {
     let size = generation.context.state.target(attempt.endpoint).quirks.max_embedding_batch;
-    Ok(match size.and_then(|size| ask.call.batches(size)) {
+    // Any list may have to be split after a rejection.
+    let whole_list = || matches!(&ask.call, Call::Embeddings(call) if call.count() > 1).then(|| vec![ask.call.clone()]);
+    Ok(match size.and_then(|size| ask.call.batches(size)).or_else(whole_list) {
         None => prepare(generation, ask, attempt, adaptation).await?.start(&generation.worker, ask),
         Some(calls) => {
             let batches = prepare_batches(generation, ask, calls, attempt, adaptation).await?;
             let worker = Arc::clone(&generation.worker);
-            Exchange::new(Arc::clone(&generation.context), attempt, Box::pin(async move { embed(&worker, &batches).await }))
+            Exchange::new(Arc::clone(&generation.context), attempt, Box::pin(async move { embed(&worker, batches, adaptation).await }))
         }
     })
 }
@@ -106,57 +108,12 @@ async fn prepare_batches(
 ) -> Result<Vec<(Arc<AttemptInput>, Prepared)>, Box<AttemptFailure>> {
     let mut batches = Vec::with_capacity(calls.len());
     for call in calls {
-        let permit = ask.permit;
-        let policy = ask.policy.clone();
-        let user = ask.user.clone();
-        let ask = Arc::new(AttemptInput { permit, call, policy, user, anthropic_beta: None, without_reasoning: AtomicBool::new(false) });
+        let ask = with_batch(ask, call);
         let prepared = prepare(generation, &ask, attempt, adaptation).await?;
         batches.push((ask, prepared));
     }
     Ok(batches)
 }
 
-/// Embeds the batches and joins their vectors. One failed batch fails them all.
-async fn embed(worker: &Worker, batches: &[(Arc<AttemptInput>, Prepared)]) -> Result<Found, Box<AttemptFailure>> {
-    let mut joined: Option<Found> = None;
-    for group in batches.chunks(PARALLEL_BATCHES) {
-        // A part that has come must not hold the room in the memory budget that the others wait for.
-        let release = |mut found: Found| {
-            if let UpstreamResponse::Complete(part) = &mut found.response {
-                part.2 = None;
-            }
-            found
-        };
-        let exchanges: Vec<_> = group.iter().map(|(ask, prepared)| exchange(worker, ask, prepared).map_ok(release)).collect();
-        let mut failure = None;
-        for response in join_all(exchanges).await {
-            let next = match response {
-                Ok(next) => next,
-                Err(failed) => {
-                    failure.get_or_insert(failed);
-                    continue;
-                }
-            };
-            match (&mut joined, &next.response) {
-                (Some(Found { response: UpstreamResponse::Complete(all), at }), UpstreamResponse::Complete(batch)) => {
-                    all.0.append_batch(&batch.0);
-                    *at = next.at.max(*at);
-                }
-                _ => joined = Some(next),
-            }
-        }
-        if let Some(mut failed) = failure {
-            failed.details.has_worked |= batches.len() > 1;
-            if let Some(Found { response: UpstreamResponse::Complete(served), .. }) = joined {
-                failed.details.billed = Some(Box::new(served.0.facts().clone()));
-            }
-            return Err(failed);
-        }
-    }
-    joined.ok_or_else(|| failed(AttemptEnd::Empty, seen(FailureKind::Empty, "the response was empty")))
-}
-
 /// Enough for a missing version and for a provider that reports only a lower bound of the prompt's length.
 const MAX_RESENDS: usize = 4;
-/// Batches in flight at once. More would use up the provider's rate limit in a burst.
-const PARALLEL_BATCHES: usize = 4;

@@ -4,7 +4,8 @@ use serde_json::{Value, json};
 use tidegate_ledger::Rate;
 use tidegate_provider_sim::{Fault, FaultRule};
 use tidegate_quota::{Dimension, Limit, Scope, TokenKind, Window};
-use tidegate_testkit::{Topology, chat};
+use tidegate_testkit::raw::RawUpstream;
+use tidegate_testkit::{TestResponse, Topology, chat};
 use tidegate_wire::{Dialect, EmbeddingsApi};
 
 use super::ok;
@@ -186,6 +187,62 @@ async fn long_batches_are_judged_text_by_text() {
     let long = mesh.post(EMBEDDINGS, &json!({ "model": EMBED, "input": "word ".repeat(2_000) })).await;
     assert_eq!(long.status, 400, "{}", long.text());
     mesh.edge.shutdown().await;
+}
+
+/// Embeds `input` at a provider that rejects a list of more than 40 bytes with `message`. Each entry has a number, which becomes its
+/// vector. Returns the response, and the number of entries that the provider has embedded.
+async fn embed_at_small_provider(input: Value, message: &str) -> (TestResponse, usize) {
+    let upstream = RawUpstream::bind().await;
+    let mesh = topology().raw("a", &upstream).start().await;
+    let mut embedded = 0;
+    let provider = async {
+        loop {
+            let mut exchange = upstream.accept().await;
+            let request: Value = serde_json::from_slice(&exchange.body).expect("JSON");
+            if request["input"].to_string().len() > 40 {
+                exchange.respond("400 Bad Request", "connection: close\r\n", &json!({ "message": message }).to_string()).await;
+                continue;
+            }
+            let number = |entry: &Value| entry.to_string().trim_matches(|c: char| !c.is_ascii_digit()).parse::<u32>().expect("a number");
+            let entries = request["input"].as_array().expect("a list").iter().enumerate();
+            let data: Vec<Value> = entries.map(|(index, entry)| json!({ "index": index, "embedding": [number(entry)] })).collect();
+            embedded += data.len();
+            let response = json!({ "usage": { "prompt_tokens": data.len() }, "data": data });
+            exchange.respond("200 OK", "connection: close\r\n", &response.to_string()).await;
+        }
+    };
+    let request = json!({ "model": EMBED, "input": input });
+    // The provider has nothing left to do once the client has its response.
+    let response = tokio::select! {
+        response = mesh.post(EMBEDDINGS, &request) => response,
+        never = provider => never,
+    };
+    (response, embedded)
+}
+
+const TOO_MANY: &str = "Too many tokens overall, split into more batches.";
+
+#[tokio::test]
+async fn a_list_that_is_too_large_is_split_and_each_text_is_embedded_once() {
+    // The first texts are longer, so later parts are served before earlier ones.
+    let texts: Value = (0..37).map(|number| format!("{number}{}", " sea".repeat(if number < 9 { 5 } else { 0 }))).collect();
+    let tokens: Value = (0..37).map(|number| json!([number])).collect();
+    for input in [texts, tokens] {
+        let (response, embedded) = embed_at_small_provider(input, TOO_MANY).await;
+        let response = ok(&response);
+        assert_eq!(numbers(&response), (0..37).map(|number| vec![f64::from(number)]).collect::<Vec<_>>());
+        assert!((0..37).all(|index| response["data"][index]["index"] == index), "{response}");
+        assert_eq!((embedded, &response["usage"]["prompt_tokens"]), (37, &json!(37)));
+    }
+}
+
+#[tokio::test]
+async fn a_rejection_that_splitting_cannot_cure_reaches_the_client() {
+    let input = json!(["1", "2", "3 sea".repeat(20)]);
+    let (response, _) = embed_at_small_provider(input.clone(), TOO_MANY).await;
+    assert!(response.status == 400 && response.text().contains(TOO_MANY), "{}", response.text());
+    let (response, embedded) = embed_at_small_provider(input, "An input is not allowed").await;
+    assert_eq!((response.status, embedded), (400, 0), "{}", response.text());
 }
 
 #[tokio::test]

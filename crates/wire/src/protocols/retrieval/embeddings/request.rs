@@ -32,14 +32,35 @@ pub struct EmbeddingsCall {
 impl EmbeddingsCall {
     /// See [`Call::batches`](crate::Call::batches).
     pub(crate) fn batches(&self, size: NonZeroUsize) -> Option<Vec<Self>> {
-        let Input::Texts(texts) = &self.input else { return None };
-        let batch = |(number, texts): (usize, &[Span])| Self {
+        if self.input.count() <= size.get() {
+            return None;
+        }
+        let inputs: Vec<Input> = match &self.input {
+            Input::Texts(texts) => texts.chunks(size.get()).map(|texts| Input::Texts(texts.to_vec())).collect(),
+            Input::Tokens(lists) => lists.chunks(size.get()).map(|lists| Input::Tokens(lists.to_vec())).collect(),
+        };
+        let batch = |(number, input): (usize, Input)| Self {
             facts: self.facts.clone(),
             options: self.options.clone(),
-            input: Input::Texts(texts.to_vec()),
-            batch_start: Some(number * size.get()),
+            input,
+            batch_start: Some(self.batch_start.unwrap_or(0) + number * size.get()),
         };
-        (texts.len() > size.get()).then(|| texts.chunks(size.get()).enumerate().map(batch).collect())
+        Some(inputs.into_iter().enumerate().map(batch).collect())
+    }
+
+    /// The number of vectors that it asks for.
+    pub fn count(&self) -> usize {
+        self.input.count()
+    }
+
+    /// The list of its texts or tokens, as JSON.
+    pub(super) fn list(&self) -> String {
+        let body = self.facts.outlined();
+        let entries: Vec<&str> = match &self.input {
+            Input::Texts(texts) => texts.iter().map(|text| text.text(body)).collect(),
+            Input::Tokens(lists) => lists.iter().map(|(list, _)| list.text(body)).collect(),
+        };
+        format!("[{}]", entries.join(","))
     }
 }
 
@@ -113,8 +134,8 @@ impl Options {
 pub(super) enum Input {
     /// The texts, with their quotes.
     Texts(Vec<Span>),
-    /// InputSize that the client has already turned into tokens of the model: the number of tokens in each.
-    Tokens(Vec<u32>),
+    /// InputSize that the client has already turned into tokens of the model: each list, and the number of tokens in it.
+    Tokens(Vec<(Span, u32)>),
 }
 
 impl Input {
@@ -138,6 +159,7 @@ impl Input {
         let mut texts = Vec::new();
         let mut lists = Vec::new();
         let mut bare = 0;
+        let whole_start = cursor.position();
         let mut array = cursor.enter_array()?;
         while cursor.next_element(&mut array)? {
             match cursor.kind()? {
@@ -145,6 +167,7 @@ impl Input {
                 Kind::Number if is_token(cursor)? => bare += 1,
                 Kind::Array => {
                     let mut tokens = 0;
+                    let start = cursor.position();
                     let mut list = cursor.enter_array()?;
                     while cursor.next_element(&mut list)? {
                         if cursor.kind()? != Kind::Number || !is_token(cursor)? {
@@ -152,7 +175,7 @@ impl Input {
                         }
                         tokens += 1;
                     }
-                    lists.push(tokens);
+                    lists.push((Span { start, end: cursor.position() }, tokens));
                 }
                 _ => return Ok(None),
             }
@@ -160,7 +183,7 @@ impl Input {
         Ok(match (texts.is_empty(), lists.is_empty(), bare) {
             (_, true, 0) => Some(Self::Texts(texts)),
             (true, false, 0) => Some(Self::Tokens(lists)),
-            (true, true, tokens) => Some(Self::Tokens(vec![tokens])),
+            (true, true, tokens) => Some(Self::Tokens(vec![(Span { start: whole_start, end: cursor.position() }, tokens)])),
             _ => None,
         })
     }
@@ -176,7 +199,7 @@ impl Input {
         let mut all = InputSize::default();
         match self {
             Self::Texts(texts) => texts.iter().for_each(|text| all.add(InputSize::tokens_of(text.len()))),
-            Self::Tokens(lists) => lists.iter().for_each(|tokens| all.add(*tokens)),
+            Self::Tokens(lists) => lists.iter().for_each(|(_, tokens)| all.add(*tokens)),
         }
         all
     }

@@ -44,7 +44,7 @@ fn for_openai(call: &EmbeddingsCall, target: &Target<'_>) -> Result<UpstreamRequ
     texts::rewrite(&call.facts, target, path, if is_packed { br#","encoding_format":"base64""# } else { b"" }, |name, _| {
         Ok(match name {
             ENCODING_FORMAT if is_packed => FieldAction::Remove,
-            INPUT if call.batch_start.is_some() => FieldAction::Value(format!("[{}]", texts_of(call)?.join(",")).into_bytes()),
+            INPUT if call.batch_start.is_some() => FieldAction::Value(call.list().into_bytes()),
             INPUT => FieldAction::Keep,
             DIMENSIONS => match target.quirks.dimensions_field {
                 DimensionsField::Dimensions => FieldAction::Keep,
