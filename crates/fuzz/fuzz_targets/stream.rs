@@ -72,7 +72,7 @@ fn relay<'a>(call: &Call, dialect: Dialect, chunks: impl Iterator<Item = &'a [u8
     let verdict = reader.take_calls().and_then(|calls| ToolVerdict::of(TOOLS, &calls));
     if failure.is_none() {
         let cost = Cost { total: "0.1", upstream: "0.1", upstream_prompt: "0.05", upstream_completion: "0.05", is_byok: false };
-        reader.close(&Closing { cost: Some(cost), metadata: None, metadata_field: "openrouter_metadata" }, &mut out);
+        reader.close(&Closing { cost: Some(cost), metadata: None, metadata_field: "openrouter_metadata", now: 1_800_000_000 }, &mut out);
     }
     Relayed { frames: out.to_vec(), facts, failure, verdict }
 }

@@ -1,30 +1,14 @@
 //! Values that a request's reader records for later steps of the same protocol. A call only carries them.
 
-use tidegate_json::Json;
-
 /// What the response needs to know of the request.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Context {
-    /// Fields of the request that a response repeats, with their commas.
+    /// Fields of the request that a response repeats, with their commas. Empty if the request is not known.
     pub repeated: Vec<u8>,
     /// The tools in namespaces, each with the single name that other APIs use instead of namespace and name.
     pub namespaced: Vec<Namespaced>,
     /// The custom tools, which take a text and are functions in other APIs: their single names, as written in JSON.
     pub custom: Vec<Box<str>>,
-}
-
-/// Fields that typed clients need in every response, whatever was asked.
-pub const ALWAYS: [(&str, &str); 4] =
-    [("instructions", "null"), ("parallel_tool_calls", "true"), ("tool_choice", "\"auto\""), ("tools", "[]")];
-
-impl Default for Context {
-    /// The context of a request that has none of the repeated fields.
-    fn default() -> Self {
-        let mut repeated = Vec::with_capacity(64);
-        let mut fields = Json::continuing(&mut repeated);
-        ALWAYS.iter().for_each(|(name, usual)| fields.copy(name, usual));
-        Self { repeated, namespaced: Vec::new(), custom: Vec::new() }
-    }
 }
 
 /// A tool in a namespace, and its single name in other APIs.

@@ -272,6 +272,8 @@ pub struct Closing<'a> {
     pub metadata: Option<&'a str>,
     /// Name of the field that carries the metadata, such as `openrouter_metadata`.
     pub metadata_field: &'a str,
+    /// The end of the response, in Unix seconds.
+    pub now: u64,
 }
 
 /// The cost of one response. Every amount is the text of a decimal JSON number in US dollars.

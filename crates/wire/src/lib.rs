@@ -51,7 +51,7 @@ pub use protocols::{
     mcp,
     media::{MediaCall, MediaOptions},
     openai_chat::client::write_echo,
-    openai_responses::client::{Compaction, NoSummary},
+    openai_responses::client::{Compaction, NoSummary, RESPONSE_SETTINGS},
     openai_responses::provider::account_mark::keep_readable_reasoning,
     retrieval::{embeddings::EmbeddingsCall, rerank::RerankCall},
     voice,

@@ -429,6 +429,7 @@ impl Relaying {
             cost: Some(cost.as_cost()),
             metadata: metadata.as_deref(),
             metadata_field: self.generation.context.hints.metadata_field.unwrap_or_default(),
+            now: self.generation.worker.shared.clock.unix_seconds(),
         };
         // The last chunk has waited for the usage, and may have content.
         let earlier = self.out.len();

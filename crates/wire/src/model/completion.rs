@@ -17,12 +17,14 @@ pub struct Completion {
     pub(crate) text_type: Option<&'static str>,
     /// `head` is the provider's complete response. Converse has no fields for what the gateway adds.
     pub(crate) is_relayed: bool,
+    /// `head` was translated for the Responses API, whose responses say when they have ended.
+    pub(crate) lacks_completed_at: bool,
 }
 
 impl Completion {
     /// `head` is the response in the client's API up to, and without, its closing brace and its `usage` field.
     pub(crate) fn new(api: Api, facts: Facts, head: Vec<u8>, usage: Option<RawUsage>) -> Self {
-        Self { api, facts, head, usage, text_type: None, is_relayed: false }
+        Self { api, facts, head, usage, text_type: None, is_relayed: false, lacks_completed_at: api == Api::Responses }
     }
 
     /// The content type of a response that is not JSON.

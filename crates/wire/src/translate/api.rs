@@ -204,9 +204,12 @@ pub(crate) fn write_closing(api: Api, out: &mut Vec<u8>, facts: &Facts, upstream
 impl Completion {
     /// The response with usage, cost and router metadata; and the facts that it gave us.
     pub fn write(self, closing: &Closing<'_>) -> (Bytes, Facts) {
-        let Self { api, facts, head: mut out, usage, text_type, is_relayed } = self;
+        let Self { api, facts, head: mut out, usage, text_type, is_relayed, lacks_completed_at } = self;
         if text_type.is_some() || is_relayed {
             return (out.into(), facts);
+        }
+        if lacks_completed_at {
+            responses::write_completed_at(&mut out, facts.finish_reason, closing);
         }
         write_closing(api, &mut out, &facts, usage.as_ref(), closing);
         out.push(b'}');

@@ -62,7 +62,7 @@ fn stamp() -> Stamp {
 
 fn closing() -> Closing<'static> {
     let cost = Cost { total: "0.000135", upstream: "0.000135", upstream_prompt: "0.0001", upstream_completion: "0.000035", is_byok: false };
-    Closing { cost: Some(cost), metadata: Some("{\"attempt\":1}"), metadata_field: "openrouter_metadata" }
+    Closing { cost: Some(cost), metadata: Some("{\"attempt\":1}"), metadata_field: "openrouter_metadata", now: 1_800_000_000 }
 }
 
 /// The dialect of an API's own upstreams, the provider that speaks it, and one of its models.

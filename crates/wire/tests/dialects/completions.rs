@@ -43,7 +43,7 @@ fn stamp() -> Stamp {
 
 fn closing() -> Closing<'static> {
     let cost = Cost { total: "0.1", upstream: "0.1", upstream_prompt: "0.1", upstream_completion: "0", is_byok: false };
-    Closing { cost: Some(cost), metadata: None, metadata_field: "" }
+    Closing { cost: Some(cost), metadata: None, metadata_field: "", now: 1_800_000_000 }
 }
 
 #[test]

@@ -262,7 +262,7 @@ fn stamp() -> Stamp {
 
 fn closing() -> Closing<'static> {
     let cost = Cost { total: "0.01", upstream: "0.01", upstream_prompt: "0.004", upstream_completion: "0.006", is_byok: false };
-    Closing { cost: Some(cost), metadata: None, metadata_field: "" }
+    Closing { cost: Some(cost), metadata: None, metadata_field: "", now: 1_800_000_000 }
 }
 
 fn pretty(value: &Value) -> String {

@@ -124,7 +124,8 @@ fn translate_response(api: Api, request: &Value, response: &Value) -> Result<Val
     let completion = read_completion(dialect, response.to_string().into(), Some(&call), &stamp)?;
     assert!(completion.facts().content_seen);
     let cost = Cost { total: "0.1", upstream: "0.1", upstream_prompt: "0.1", upstream_completion: "0", is_byok: false };
-    let closing = Closing { cost: Some(cost), metadata: Some("{\"attempt\":1}"), metadata_field: "openrouter_metadata" };
+    let closing =
+        Closing { cost: Some(cost), metadata: Some("{\"attempt\":1}"), metadata_field: "openrouter_metadata", now: 1_800_000_000 };
     Ok(tidegate_json::from_slice(&completion.write(&closing).0).unwrap())
 }
 

@@ -115,7 +115,7 @@ pub(crate) fn stamp() -> Stamp {
     Stamp { generation_id: "gen-1".into(), model: "author/model".into(), provider: "Vendor".into(), created: 1_700_000_000 }
 }
 
-const CLOSING: Closing<'static> = Closing { cost: None, metadata: None, metadata_field: "" };
+const CLOSING: Closing<'static> = Closing { cost: None, metadata: None, metadata_field: "", now: 1_800_000_000 };
 
 /// A provider with the quirks that make the gateway rewrite the most.
 pub(crate) struct Upstream {

@@ -9,7 +9,7 @@ use http::StatusCode;
 use serde_json::json;
 use serde_json::value::{RawValue, to_raw_value};
 use tidegate_routing::Plan;
-use tidegate_wire::{Api, Framing};
+use tidegate_wire::{Api, Framing, RESPONSE_SETTINGS};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -30,9 +30,12 @@ pub(crate) async fn start(mut request: ModelRequest<'_>, granted: Granted, plan:
     let log = Conversations::of(&worker.shared, &request.principal, &request.account).event_log(&id);
     let mut queued = json!({
         "id": &*id, "object": "response", "created_at": request.arrived.created_ms / 1_000, "status": "queued", "background": true,
-        "model": &*request.state.model(request.models[0]).slug, "output": [], "error": null, "incomplete_details": null, "instructions": null,
-        "metadata": {}, "parallel_tool_calls": true, "temperature": null, "top_p": null, "tool_choice": "auto", "tools": [],
+        "model": &*request.state.model(request.models[0]).slug, "output": [], "error": null, "incomplete_details": null,
+        "completed_at": null, "usage": null, "previous_response_id": null, "store": true, "service_tier": "default",
     });
+    for (name, usual) in RESPONSE_SETTINGS.into_iter().filter(|(name, _)| *name != "background") {
+        queued[name] = usual.parse().unwrap_or_default();
+    }
     for (name, value) in request.filter().store.iter_mut().flat_map(|pending| std::mem::take(&mut pending.repeated)) {
         tidegate_json::tree(value.get().as_bytes(), MOST_VALUES).into_iter().for_each(|value| queued[name] = value);
     }

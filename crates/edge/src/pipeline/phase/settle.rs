@@ -150,7 +150,8 @@ fn finish(generation: &mut Generation, mut completion: Completion, details: Atte
     let cost = CostText::of(&bill);
     let field = generation.context.hints.metadata_field;
     let metadata = field.map(|_| explain::metadata(generation, None));
-    let closing = Closing { cost: Some(cost.as_cost()), metadata: metadata.as_deref(), metadata_field: field.unwrap_or_default() };
+    let now = generation.worker.shared.clock.unix_seconds();
+    let closing = Closing { cost: Some(cost.as_cost()), metadata: metadata.as_deref(), metadata_field: field.unwrap_or_default(), now };
     let (bytes, facts) = completion.write(&closing);
     complete(generation, &bytes, &facts, &bill);
     bytes

@@ -294,7 +294,8 @@ def test_what_would_have_no_effect_is_rejected(gateway, fields, name):
 
 
 def test_a_translated_response_repeats_tools_and_instructions(gateway):
-    fields = {"instructions": "Be brief. " * 500, "tools": [{"type": "function", "name": "f", "parameters": {}, "strict": False}]}
+    tool = {"type": "function", "name": "f", "description": "Finds", "parameters": {}, "strict": False}
+    fields = {"instructions": "Be brief. " * 500, "tools": [tool]}
     answer = gateway.post(RESPONSES, {"model": CLAUDE, "input": "Hi", **fields}, message()).json()
     assert {name: answer[name] for name in fields} == fields
 

@@ -176,3 +176,38 @@ async fn a_failing_provider_is_left_and_a_cut_stream_ends_with_a_failure() {
         assert!(last["response"]["error"]["message"].is_string(), "{last}");
     }
 }
+
+/// The fields of `ResponseResource` that Open Responses requires.
+const REQUIRED: &str = "id object created_at completed_at status incomplete_details model previous_response_id instructions output error \
+    tools tool_choice truncation parallel_tool_calls text top_p presence_penalty frequency_penalty top_logprobs temperature reasoning \
+    usage max_output_tokens max_tool_calls store background service_tier metadata safety_identifier prompt_cache_key";
+
+#[tokio::test]
+async fn a_translated_response_has_every_required_field() {
+    let mesh = mesh_of(Dialect::OpenaiChat, "some-model").await;
+    let whole = ok(&mesh.post("/v1/responses", &json!({ "model": "m", "input": "hello" })).await);
+    let streamed = events(&mesh, "/v1/responses", &json!({ "model": "m", "input": "hello", "stream": true })).await;
+    let responses: Vec<&Value> = streamed.iter().filter_map(|event| event.get("response")).chain([&whole]).collect();
+    assert_eq!(responses.len(), 4, "created, in progress, completed and whole");
+    for response in responses {
+        let missing: Vec<&str> = REQUIRED.split_whitespace().filter(|name| response.get(name).is_none()).collect();
+        assert!(missing.is_empty(), "{missing:?} in {response}");
+        let has_ended = response["completed_at"].as_u64() >= response["created_at"].as_u64();
+        assert_eq!(has_ended, response["status"] == "completed", "{response}");
+    }
+}
+
+#[tokio::test]
+async fn a_translated_response_repeats_settings_with_their_required_fields() {
+    let mesh = mesh_of(Dialect::OpenaiChat, "some-model").await;
+    let request = json!({
+        "model": "m", "input": "hello", "temperature": 0.5, "reasoning": { "effort": "low" }, "text": { "verbosity": "low" },
+        "tools": [{ "type": "function", "name": "find" }], "truncation": "auto", "prompt_cache_key": "k",
+    });
+    let response = ok(&mesh.post("/v1/responses", &request).await);
+    assert_eq!((&response["temperature"], &response["prompt_cache_key"]), (&json!(0.5), &json!("k")));
+    assert_eq!(response["reasoning"], json!({ "effort": "low", "summary": null }));
+    assert_eq!(response["text"], json!({ "format": { "type": "text" }, "verbosity": "low" }));
+    assert_eq!(response["tools"], json!([{ "type": "function", "name": "find", "description": null, "parameters": null, "strict": null }]));
+    assert_eq!(response["truncation"], "disabled", "the provider was not asked to truncate");
+}

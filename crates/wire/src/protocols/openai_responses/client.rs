@@ -9,6 +9,7 @@ mod facts;
 mod forward;
 mod input;
 mod request;
+mod settings;
 mod stream;
 mod tool_calls;
 mod tools;
@@ -17,7 +18,10 @@ pub(crate) mod visit;
 
 use tidegate_json::Json;
 
-pub use self::compaction::{Compaction, NoSummary};
+pub use self::{
+    compaction::{Compaction, NoSummary},
+    settings::RESPONSE_SETTINGS,
+};
 pub(crate) use self::{
     error::error,
     facts::{History, scan},
@@ -25,15 +29,10 @@ pub(crate) use self::{
     request::{translate, translate_tools},
     stream::{StreamWriter, write_response},
     tool_calls::read_tool_calls,
-    usage::write_closing,
+    usage::{write_closing, write_completed_at},
 };
 
-use crate::model::{
-    call::RequestFacts,
-    context::{ALWAYS, Context},
-    facts::Stamp,
-    target::Target,
-};
+use crate::model::{call::RequestFacts, context::Context, facts::Stamp, target::Target};
 
 /// Whether an upstream of this API accepts the request as it came. Copies of the API and OpenAI's older models know only functions; they get the
 /// request as a chat completion first.
@@ -76,4 +75,18 @@ fn begin(stamp: &Stamp, status: &str, error: Option<&[u8]>, incomplete: Option<&
     fields.raw_at("previous_response_id", b"null");
     fields.raw_at("store", b"false");
     fields.key("output");
+}
+
+/// Appends the fields after `output` to a response that has not completed. `settings` are [`Context::repeated`].
+fn end_unfinished(settings: &[u8], out: &mut Vec<u8>) {
+    write_settings(settings, None, out);
+    out.extend_from_slice(b",\"completed_at\":null,\"usage\":null");
+}
+
+fn write_settings(settings: &[u8], service_tier: Option<&str>, out: &mut Vec<u8>) {
+    if settings.is_empty() {
+        settings::Settings::default().write(out);
+    }
+    out.extend_from_slice(settings);
+    Json::continuing(out).string_at("service_tier", service_tier.unwrap_or("default"));
 }

@@ -75,7 +75,8 @@ mod tests {
         let upstream = RawUsage::new(Bytes::copy_from_slice(span.of(json)), theirs);
         let usage = Usage { prompt_tokens: 10, completion_tokens: 5, cached_tokens: 3, ..Usage::default() };
         let cost = Cost { total: "0.1", upstream: "0.09", upstream_prompt: "0.05", upstream_completion: "0.04", is_byok: false };
-        let closing = Closing { cost: Some(cost), metadata: Some("{\"attempt\":1}"), metadata_field: "openrouter_metadata" };
+        let closing =
+            Closing { cost: Some(cost), metadata: Some("{\"attempt\":1}"), metadata_field: "openrouter_metadata", now: 1_800_000_000 };
         let mut out = b"{\"id\":1".to_vec();
         write_closing(&mut out, Some(&usage), Some(&upstream), &closing);
         out.push(b'}');

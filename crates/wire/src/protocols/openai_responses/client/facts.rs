@@ -53,7 +53,7 @@ pub(crate) fn scan(body: &Bytes, limits: &ReadLimits) -> Option<(Scanned, Histor
         "tools" => Some(&other_tools),
         _ => None,
     });
-    let mut settings = request::write(fields, &source, Scanned::buffer(), limits).ok()?;
+    let mut settings = request::write(fields, Scanned::buffer(), limits).ok()?;
     settings.lost.for_openai |= reader.has_custom_call;
     let history =
         History { may_have_reasoning: reader.has_reasoning, may_have_unreadable_reasoning: reader.has_plain_reasoning, ..History::UNKNOWN };

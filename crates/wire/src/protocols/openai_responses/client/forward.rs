@@ -279,7 +279,8 @@ pub(crate) fn read_completion(body: &Bytes, stamp: &Stamp, facts: Facts) -> Comp
     let mut head = Vec::with_capacity(body.len() + 512);
     // The body was already read as JSON.
     let usage = copy_response(body, 0, stamp, &mut head).ok().flatten();
-    Completion::new(Api::Responses, facts, head, usage.map(|usage| RawUsage::whole(body.slice(usage.start..usage.end))))
+    let usage = usage.map(|usage| RawUsage::whole(body.slice(usage.start..usage.end)));
+    Completion { lacks_completed_at: false, ..Completion::new(Api::Responses, facts, head, usage) }
 }
 
 /// Copies the `response` object at `at` with our identity, without its usage and its closing brace. Returns the span of the usage.
@@ -351,7 +352,9 @@ impl Forwarder {
             // Copies of this API may end a stream without this event.
             let mut response = Vec::with_capacity(512);
             super::begin(end.stamp, "completed", None, None, &mut response);
-            response.extend_from_slice(b"[],\"instructions\":null");
+            response.extend_from_slice(b"[]");
+            super::write_settings(&[], end.facts.service_tier.as_deref(), &mut response);
+            super::write_completed_at(&mut response, None, end.closing);
             self.events += 1;
             Last { name: b"response.completed".to_vec(), response, usage: None }
         });
@@ -364,7 +367,8 @@ impl Forwarder {
     pub(crate) fn fail(&mut self, stamp: &Stamp, body: &ErrorBody<'_>, out: &mut BytesMut) {
         let mut response = Vec::with_capacity(512);
         super::begin(stamp, "failed", Some(&super::error::of_response(body)), None, &mut response);
-        response.extend_from_slice(b"[],\"instructions\":null,\"usage\":null");
+        response.extend_from_slice(b"[]");
+        super::end_unfinished(&[], &mut response);
         body.write_siblings(&mut Json::continuing(&mut response));
         response.push(b'}');
         self.write_response(b"response.failed", &response, self.events, out);

@@ -11,7 +11,8 @@ use tidegate_json::{
 };
 
 use super::{
-    ALWAYS, Context, input,
+    Context, input,
+    settings::Settings,
     tools::{self, Offered},
 };
 use crate::model::{
@@ -22,7 +23,7 @@ use crate::model::{
 
 /// Translates a request.
 pub(crate) fn translate(source: &Source, limits: &ReadLimits) -> Result<Translation, RequestError> {
-    write(source.given(), source, source.body.room_for_translation(), limits)
+    write(source.given(), source.body.room_for_translation(), limits)
 }
 
 /// Translates a list of tools into the fields of the open chat request.
@@ -30,17 +31,17 @@ pub(crate) fn translate_tools(list: Checked<'_>, json: &mut Json<'_>) -> Result<
     tools::write(&[("tools".to_owned(), list)], json, &mut Untranslatable::default()).map(drop)
 }
 
-/// Translates these top-level fields of `source` into `chat`.
+/// Translates these top-level fields into `chat`.
 pub(super) fn write<'a>(
     fields: impl Iterator<Item = (Cow<'a, str>, Kind, Checked<'a>)>,
-    source: &Source,
     mut chat: BytesMut,
     limits: &ReadLimits,
 ) -> Result<Translation, RequestError> {
     let mut writer = Writer {
         json: Json::new(&mut chat),
         lost: Untranslatable::default(),
-        context: Context { repeated: Vec::new(), namespaced: Vec::new(), custom: Vec::new() },
+        context: Context::default(),
+        settings: Settings::default(),
         input: None,
         instructions: None,
         tools: Vec::new(),
@@ -52,9 +53,7 @@ pub(super) fn write<'a>(
     writer.write_messages()?;
     writer.write_tools()?;
     writer.json.close_object();
-    for (name, usual) in ALWAYS.iter().filter(|(name, _)| !(REPEATED.contains(name) && source.has(name))) {
-        Json::continuing(&mut writer.context.repeated).copy(name, usual);
-    }
+    writer.settings.write(&mut writer.context.repeated);
     let Writer { lost, context, .. } = writer;
     Translation::read(Api::Responses, chat.freeze(), lost, context, limits)
 }
@@ -63,6 +62,7 @@ struct Writer<'w, 'a> {
     json: Json<'w>,
     lost: Untranslatable,
     context: Context,
+    settings: Settings<'a>,
     input: Option<Checked<'a>>,
     instructions: Option<&'a str>,
     /// Lists of tools, each with its path in the request.
@@ -72,9 +72,7 @@ struct Writer<'w, 'a> {
 impl<'a> Writer<'_, 'a> {
     fn read_field(&mut self, name: &str, kind: Kind, checked: Checked<'a>) -> Result<(), RequestError> {
         let value = checked.get();
-        if REPEATED.contains(&name) && (value.len() <= LONGEST_REPEATED || matches!(name, "tools" | "instructions")) {
-            Json::continuing(&mut self.context.repeated).copy(name, value);
-        }
+        self.settings.note(name, checked);
         match name {
             "input" => self.input = Some(checked),
             "instructions" => self.instructions = Some(value),
@@ -217,18 +215,3 @@ const OF_CHAT: [(&str, &str); 7] = [
     ("verbosity", "text.verbosity"),
     ("web_search_options", "a tool of type web_search"),
 ];
-/// Fields that a response repeats.
-const REPEATED: [&str; 10] = [
-    "instructions",
-    "tools",
-    "metadata",
-    "parallel_tool_calls",
-    "temperature",
-    "tool_choice",
-    "top_p",
-    "max_output_tokens",
-    "reasoning",
-    "text",
-];
-/// Longest value that is repeated, in bytes, apart from `tools` and `instructions`.
-const LONGEST_REPEATED: usize = 2048;

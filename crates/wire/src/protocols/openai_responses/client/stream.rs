@@ -11,7 +11,7 @@ use bytes::{BufMut, BytesMut};
 use tidegate_json::{Json, JsonStr};
 
 use self::ending::{write_refusal, write_summary, write_text};
-use super::{Context, begin, error};
+use super::{Context, begin, end_unfinished, error, write_completed_at, write_settings};
 use crate::{
     model::{
         choice::Choice,
@@ -182,6 +182,7 @@ impl StreamWriter {
         self.end_item(out);
         let (status, _) = status(self.finish);
         let mut response = self.response(end.stamp, end.facts);
+        write_completed_at(&mut response, self.finish, end.closing);
         super::write_closing(&mut response, end.facts.usage.as_ref(), None, end.closing);
         response.push(b'}');
         let name = match status {
@@ -197,8 +198,8 @@ impl StreamWriter {
         self.begin(stamp, out);
         let mut response = Vec::with_capacity(512 + self.output.len());
         begin(stamp, "failed", Some(&error::of_response(body)), None, &mut response);
-        self.end_response(&mut response);
-        response.extend_from_slice(b",\"usage\":null");
+        self.write_output(&mut response);
+        end_unfinished(&self.context.repeated, &mut response);
         body.write_siblings(&mut Json::continuing(&mut response));
         response.push(b'}');
         self.events.write(out, "response.failed", |json| json.raw_at("response", &response));
@@ -210,16 +211,15 @@ impl StreamWriter {
         let mut response = Vec::with_capacity(1024 + self.output.len());
         let failed = br#"{"code":"server_error","message":"The provider failed while it generated the answer"}"#.as_slice();
         begin(stamp, status, (status == "failed").then_some(failed), incomplete, &mut response);
-        self.end_response(&mut response);
-        Json::continuing(&mut response).optional_string_at("service_tier", facts.service_tier.as_deref());
+        self.write_output(&mut response);
+        write_settings(&self.context.repeated, facts.service_tier.as_deref(), &mut response);
         response
     }
 
-    fn end_response(&self, response: &mut Vec<u8>) {
+    fn write_output(&self, response: &mut Vec<u8>) {
         response.push(b'[');
         response.extend_from_slice(&self.output);
         response.push(b']');
-        response.extend_from_slice(&self.context.repeated);
     }
 
     /// Writes the first two events; clients ignore all events that come before them.
@@ -229,8 +229,9 @@ impl StreamWriter {
         }
         let mut response = Vec::with_capacity(1024);
         begin(stamp, "in_progress", None, None, &mut response);
-        self.end_response(&mut response);
-        response.extend_from_slice(b",\"usage\":null}");
+        self.write_output(&mut response);
+        end_unfinished(&self.context.repeated, &mut response);
+        response.push(b'}');
         for name in ["response.created", "response.in_progress"] {
             self.events.write(out, name, |json| json.raw_at("response", &response));
         }

@@ -3,7 +3,7 @@
 use tidegate_json::Json;
 use tidegate_ledger::Usage;
 
-use crate::model::facts::Closing;
+use crate::model::facts::{Closing, FinishReason};
 
 /// Appends `usage` and the router metadata to a `response` object, after at least one other field. `theirs` is the upstream's own object, which
 /// may know more.
@@ -24,6 +24,15 @@ pub(crate) fn write_closing(out: &mut Vec<u8>, usage: Option<&Usage>, theirs: Op
     }
     if let Some(metadata) = closing.metadata.filter(|_| !closing.metadata_field.is_empty()) {
         fields.copy(closing.metadata_field, metadata);
+    }
+}
+
+/// Appends `completed_at` to a `response` object that has ended for this reason.
+pub(crate) fn write_completed_at(out: &mut Vec<u8>, finish: Option<FinishReason>, closing: &Closing<'_>) {
+    let mut fields = Json::continuing(out);
+    match finish {
+        Some(FinishReason::Stop | FinishReason::ToolCalls) | None => fields.integer_at("completed_at", closing.now),
+        Some(FinishReason::Length | FinishReason::ContentFilter | FinishReason::Error) => fields.raw_at("completed_at", b"null"),
     }
 }
 
