@@ -19,6 +19,8 @@ pub struct JsonStr<'a>(&'a str);
 impl JsonStr<'static> {
     /// Separates two paragraphs.
     pub const PARAGRAPH: Self = JsonStr("\"\\n\\n\"");
+    /// The reason of a response that has ended at a stop sequence.
+    pub const STOP_SEQUENCE: Self = JsonStr("\"stop_sequence\"");
     /// Begins a data URL.
     pub const DATA_URL: Self = JsonStr("\"data:\"");
     /// Stands between the media type and the data of a data URL.

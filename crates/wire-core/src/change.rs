@@ -19,6 +19,9 @@ impl Change {
 /// For a system message between turns, at a model that has no such role.
 pub const SYSTEM_AS_USER: &str = "system messages between turns are sent as user messages";
 
+/// For stop sequences, at a model that has none.
+pub const STOP_BY_GATEWAY: &str = "the gateway ends the text at a stop sequence. The model writes on, and those tokens are billed";
+
 /// A turn that an API demands and the conversation lacks, such as the user's before a first message of the assistant.
 pub const CONTINUED: &str = "(continued)";
 

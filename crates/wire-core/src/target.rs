@@ -91,6 +91,8 @@ pub struct ResponseForm {
     pub has_int8_vectors: bool,
     /// The account that the encrypted reasoning of the Responses API is to be marked with.
     pub account_mark: Option<u32>,
+    /// The provider has not got the stop sequences, so the response is cut at them here.
+    pub applies_stop: bool,
 }
 
 impl From<Dialect> for ResponseForm {
@@ -104,6 +106,7 @@ impl From<Dialect> for ResponseForm {
             has_think_tags: false,
             has_int8_vectors: false,
             account_mark: None,
+            applies_stop: false,
         }
     }
 }
@@ -117,6 +120,11 @@ impl UpstreamRequest {
         let dropped = self.dropped.iter().map(|field| Change { field, instead: "left out, because this model does not take it" });
         let dropped = dropped.filter(|one| !self.changed.iter().any(|change| change.field == one.field));
         Some(self.changed.iter().copied().chain(dropped).collect())
+    }
+
+    /// See [`ResponseForm::applies_stop`].
+    pub fn applies_stop(&self) -> bool {
+        self.changed.iter().any(|change| change.instead == crate::change::STOP_BY_GATEWAY)
     }
 
     /// Length of the whole body in bytes.

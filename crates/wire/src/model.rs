@@ -17,6 +17,7 @@ pub(crate) mod replay;
 pub(crate) mod response_options;
 pub(crate) mod schema;
 pub(crate) mod sse_decoder;
+pub(crate) mod stop;
 pub(crate) mod structured;
 pub(crate) mod think_tags;
 pub(crate) mod thinking_plan;

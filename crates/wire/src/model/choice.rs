@@ -11,6 +11,7 @@ use crate::model::facts::{Facts, FinishReason, Stamp};
 use crate::model::failure::Failure;
 use crate::model::reasoning::ReasoningVisibility;
 use crate::model::response_options::ResponseOptions;
+use crate::model::stop;
 use crate::model::turn_order::TurnOrder;
 
 /// One alternative response, collected from the upstream's blocks.
@@ -144,7 +145,7 @@ impl<'a> Choice<'a> {
 pub(crate) type WriteResponse = fn(&ResponseOptions, &Stamp, &Facts, &[Choice<'_>]) -> Vec<u8>;
 
 /// See [`Facts::check_delivered`].
-pub(crate) fn check_delivered(facts: &mut Facts, choices: &[Choice<'_>], api: Api) -> Result<(), Failure> {
+fn check_delivered(facts: &mut Facts, choices: &[Choice<'_>], api: Api) -> Result<(), Failure> {
     facts.has_untranslated |= choices.iter().flat_map(|choice| &choice.media).any(|media| !media.fits(api));
     facts.check_delivered(choices.iter().any(|choice| !choice.is_empty(api)))
 }
@@ -160,7 +161,24 @@ pub(crate) fn complete(
     for choice in choices {
         choice.note(&mut facts);
     }
+    deliver(stamp, facts, wanted, choices, write)
+}
+
+/// Like [`complete`], for `facts` that are complete already.
+pub(crate) fn deliver(
+    stamp: &Stamp,
+    mut facts: Facts,
+    wanted: &ResponseOptions,
+    choices: &[Choice<'_>],
+    write: WriteResponse,
+) -> Result<Completion, Failure> {
     check_delivered(&mut facts, choices, wanted.api)?;
-    let head = write(wanted, stamp, &facts, choices);
+    let head = if wanted.applies_stop {
+        let texts = stop::texts(choices);
+        let choices = stop::cut(choices, &texts, &wanted.stop_sequences, &mut facts);
+        write(wanted, stamp, &facts, &choices)
+    } else {
+        write(wanted, stamp, &facts, choices)
+    };
     Ok(Completion::new(wanted.api, facts, head, None))
 }

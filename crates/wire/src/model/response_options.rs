@@ -36,13 +36,15 @@ pub(crate) struct ResponseOptions {
     pub(crate) think_tags: Option<Box<ThinkTags>>,
     /// Whether a response without output is what the client asked for.
     pub(crate) warms_cache: bool,
-    /// The stop sequences, for an API whose response names the one that was reached.
+    /// The stop sequences, if they are applied here, or for an API whose response names the one that was reached.
     pub(crate) stop_sequences: Vec<String>,
+    /// See [`crate::ResponseForm::applies_stop`].
+    pub(crate) applies_stop: bool,
 }
 
 impl ResponseOptions {
     /// Whether the response is edited between the provider's dialect and the client's API.
     pub(crate) fn restores(&self) -> bool {
-        self.seals_reasoning || !self.tool_aliases.is_empty()
+        self.seals_reasoning || self.applies_stop || !self.tool_aliases.is_empty()
     }
 }

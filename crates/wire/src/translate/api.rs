@@ -241,7 +241,6 @@ impl ResponseOptions {
             Call::Native(native) => native.translation().ok().map(|translation| translation.chat.tool_aliases(form.dialect)),
             Call::Embeddings(_) | Call::Rerank(_) | Call::Media(_) => None,
         };
-        let stops = (call.api() == Api::Messages).then(|| call.field("stop")).flatten();
         Self {
             api: call.api(),
             tool_aliases: tool_aliases.unwrap_or_default(),
@@ -249,7 +248,8 @@ impl ResponseOptions {
             total_has_more_input: form.total_has_more_input,
             think_tags: form.has_think_tags.then(|| Box::new(ThinkTags::new(call.field("n").is_some_and(|number| number != "1")))),
             warms_cache: call.paid_options().is_some_and(|paid| paid.warms_cache),
-            stop_sequences: stops.and_then(|stops| tidegate_json::from_str(stops).ok()).unwrap_or_default(),
+            stop_sequences: if form.applies_stop || call.api() == Api::Messages { call.stop_sequences() } else { Vec::new() },
+            applies_stop: form.applies_stop,
             reasoning_visibility,
             usage_apart: call.wants_usage_apart(),
             context,

@@ -9,7 +9,7 @@ use crate::{
     model::{
         api::Api,
         call::{ChatCall, Untranslatable},
-        change::Change,
+        change::{Change, STOP_BY_GATEWAY},
         cloud::{CloudApi, vertex_path},
         completion::Completion,
         custom::GRAMMAR_IN_WORDS,
@@ -19,6 +19,7 @@ use crate::{
         failure::Failure,
         field::Field,
         response_options::ResponseOptions,
+        stop::LONGEST_SEQUENCE,
         target::{ResponseForm, Target, UpstreamRequest},
     },
     protocols::{
@@ -111,11 +112,22 @@ fn encode_chat(call: &ChatCall, lost: Option<&Untranslatable>, target: &Target<'
     if let Some((_, true)) = with_functions {
         request.changed.push(Change { field: Field::Tools.name(), instead: GRAMMAR_IN_WORDS });
     }
+    if request.dropped.contains(&Field::Stop.name()) && can_apply_stop(call) {
+        request.changed.push(Change { field: Field::Stop.name(), instead: STOP_BY_GATEWAY });
+        request.response_fits = false;
+    }
     request.dropped.iter_mut().for_each(|field| *field = field_name(call.api(), field));
     request.changed.iter_mut().for_each(|change| change.field = field_name(call.api(), change.field));
     request.dropped.extend(lost.into_iter().flat_map(|lost| lost.fields.iter().copied()));
     request.changed.extend(lost.into_iter().flat_map(|lost| lost.changed.iter().copied()));
     Ok(request)
+}
+
+/// A response that is cut is written anew, which audio and the deprecated `functions` do not survive.
+fn can_apply_stop(call: &ChatCall) -> bool {
+    let sequences = call.stop_sequences();
+    let are_short = sequences.iter().all(|sequence| sequence.len() <= LONGEST_SEQUENCE);
+    !sequences.is_empty() && are_short && !call.has_legacy_functions() && call.field("audio").is_none()
 }
 
 /// Names the field in an error as the client knows it. Messages have other indices in the client's API, so only their list is named.

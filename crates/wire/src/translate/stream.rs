@@ -150,6 +150,7 @@ impl StreamReader {
         // The response is about as long as the chunk; one reservation instead of one per event.
         out.reserve(chunk.len() + 128);
         decoder.push(&chunk, &mut Position { choice: 0, stamp, facts, writer, out })?;
+        writer.stream.correct(facts);
         // The edge holds `out` back until the first content, so that it can still fail over.
         let held_back = if facts.content_seen { 0 } else { out.len() as u64 };
         if held_back + writer.stream.buffered(facts) > MAX_BUFFERED_OUTPUT {
@@ -201,6 +202,7 @@ impl StreamReader {
     pub fn end_into(&mut self, out: &mut BytesMut) -> Result<(), Failure> {
         let Self { decoder, stamp, facts, writer, .. } = self;
         let last = decoder.finish(&mut Position { choice: 0, stamp, facts, writer, out });
+        writer.stream.correct(facts);
         match last {
             // The chunk is malformed only because the rest of it is missing.
             Err(Failure { kind: FailureKind::Malformed, .. }) | Ok(()) => self.end(),

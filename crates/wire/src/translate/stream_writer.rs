@@ -12,6 +12,7 @@ use crate::{
         error::ErrorBody,
         facts::{Facts, Stamp},
         response_options::ResponseOptions,
+        stop::Stopper,
     },
     protocols::{
         anthropic::client as messages,
@@ -37,6 +38,8 @@ pub(crate) enum StreamWriter {
     ForwardedGemini(Box<gemini::Forwarder>),
     /// Another writer, whose deltas are edited first.
     Restoring(Box<(Restorer, StreamWriter)>),
+    /// Another writer, which gets nothing after a stop sequence.
+    Stopping(Box<(Stopper, StreamWriter)>),
 }
 
 impl DeltaWriter<StreamWriter> {
@@ -44,6 +47,9 @@ impl DeltaWriter<StreamWriter> {
         let mut stream = StreamWriter::new(wanted, dialect);
         if wanted.restores() {
             stream = StreamWriter::Restoring(Box::new((Restorer::new(wanted), stream)));
+        }
+        if wanted.applies_stop {
+            stream = StreamWriter::Stopping(Box::new((Stopper::new(wanted.stop_sequences.clone()), stream)));
         }
         Self { calls: None, reasoning_visibility: wanted.reasoning_visibility, accepts: stream.accepts(), api: wanted.api, stream }
     }
@@ -74,9 +80,13 @@ impl StreamWriter {
             Self::ForwardedResponses(_) | Self::ForwardedMessages(_) | Self::ForwardedConverse | Self::ForwardedGemini(_) => {
                 Accepts::Events
             }
-            Self::Chat(_) | Self::Responses(_) | Self::Messages(_) | Self::Gemini(_) | Self::Completions(_) | Self::Restoring(_) => {
-                Accepts::Deltas
-            }
+            Self::Chat(_)
+            | Self::Responses(_)
+            | Self::Messages(_)
+            | Self::Gemini(_)
+            | Self::Completions(_)
+            | Self::Restoring(_)
+            | Self::Stopping(_) => Accepts::Deltas,
         }
     }
 
@@ -91,7 +101,16 @@ impl StreamWriter {
             Self::Messages(_) | Self::Gemini(_) => facts.output_bytes + calls,
             Self::Chat(_) | Self::Completions(_) => calls,
             Self::Restoring(both) => both.1.buffered(facts),
+            Self::Stopping(both) => both.1.buffered(facts),
             Self::ForwardedResponses(_) | Self::ForwardedMessages(_) | Self::ForwardedConverse | Self::ForwardedGemini(_) => calls,
+        }
+    }
+
+    /// Makes `facts` say how the response has ended for the client, if that is not how the provider's has.
+    #[inline]
+    pub(crate) fn correct(&self, facts: &mut Facts) {
+        if let Self::Stopping(both) = self {
+            both.0.correct(facts);
         }
     }
 
@@ -112,6 +131,11 @@ impl StreamWriter {
                 restorer.flush(|choice, delta| writer.write(end.stamp, choice, delta, out));
                 writer.close(end, out);
             }
+            Self::Stopping(both) => {
+                let (stopper, writer) = &mut **both;
+                stopper.flush(|choice, delta| writer.write(end.stamp, choice, delta, out));
+                writer.close(end, out);
+            }
         }
     }
 
@@ -126,6 +150,7 @@ impl StreamWriter {
             Self::Gemini(writer) => writer.fail(error, out),
             Self::ForwardedGemini(forwarder) => forwarder.fail(error, out),
             Self::Restoring(both) => both.1.fail(stamp, error, out),
+            Self::Stopping(both) => both.1.fail(stamp, error, out),
         }
     }
 }
@@ -139,6 +164,10 @@ impl WriteDelta for StreamWriter {
             Self::Restoring(both) => {
                 let (restorer, writer) = &mut **both;
                 restorer.write(choice, delta, |choice, delta| writer.write(stamp, choice, delta, out));
+            }
+            Self::Stopping(both) => {
+                let (stopper, writer) = &mut **both;
+                stopper.write(choice, delta, |delta| writer.write(stamp, choice, delta, out));
             }
             // The other APIs have only one choice.
             Self::Responses(writer) if choice == 0 => writer.write(stamp, delta, out),
@@ -154,7 +183,13 @@ impl WriteDelta for StreamWriter {
             Self::ForwardedMessages(forwarder) => forwarder.forward(event, stamp, out),
             Self::ForwardedConverse => relay::forward(event, out),
             Self::ForwardedGemini(forwarder) => forwarder.forward(event, stamp, out),
-            Self::Chat(_) | Self::Responses(_) | Self::Messages(_) | Self::Gemini(_) | Self::Completions(_) | Self::Restoring(_) => {}
+            Self::Chat(_)
+            | Self::Responses(_)
+            | Self::Messages(_)
+            | Self::Gemini(_)
+            | Self::Completions(_)
+            | Self::Restoring(_)
+            | Self::Stopping(_) => {}
         }
     }
 }

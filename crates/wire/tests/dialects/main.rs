@@ -14,6 +14,7 @@ mod media;
 mod passed_on;
 mod prompt_prefix;
 mod properties;
+mod stop;
 mod texts;
 mod visit;
 mod whole_responses;

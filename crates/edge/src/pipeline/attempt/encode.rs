@@ -126,6 +126,7 @@ pub(super) fn encode_attempt(
         has_think_tags: quirks.reasoning_in == ReasoningPlace::Tags,
         has_int8_vectors: matches!(call, Call::Embeddings(_)) && target.provider.info.vendor() == "perplexity",
         account_mark,
+        applies_stop: encoded.applies_stop(),
     };
     Ok((encoded, form))
 }

@@ -13,7 +13,7 @@ use tidegate_json::{JsonStr, Text};
 
 use super::sequencer::Sequencer;
 use crate::model::canonical::{DataUrl, ReasoningDetail};
-use crate::model::choice::{Choice, WriteResponse, check_delivered};
+use crate::model::choice::{Choice, WriteResponse, deliver};
 use crate::model::completion::Completion;
 use crate::model::content::{Annotation, Call, Detail, DetailBody, Fragment, Media, Source};
 use crate::model::delta::{Delta, WriteDelta};
@@ -183,7 +183,7 @@ impl Handover {
 /// Writes a whole response for a client of another API. `response` was already read as for a client of chat completions, and lacks its closing brace.
 pub(super) fn rewrite(
     response: &[u8],
-    mut facts: Facts,
+    facts: Facts,
     stamp: &Stamp,
     wanted: &ResponseOptions,
     write: WriteResponse,
@@ -198,9 +198,7 @@ pub(super) fn rewrite(
     if let Some(first) = choices.first_mut().filter(|first| first.annotations.is_empty()) {
         first.annotations = response.sources();
     }
-    check_delivered(&mut facts, &choices, wanted.api)?;
-    let head = write(wanted, stamp, &facts, &choices);
-    Ok(Completion::new(wanted.api, facts, head, None))
+    deliver(stamp, facts, wanted, &choices, write)
 }
 
 impl<'a> ChatResponse<'a> {
