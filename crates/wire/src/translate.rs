@@ -9,6 +9,7 @@ mod call;
 mod dialect;
 mod mixed_shapes;
 pub(crate) mod ping;
+mod required_tool;
 mod restore;
 mod safety;
 mod stream;

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use http::HeaderValue;
 
 use super::api::field_name;
-use super::{Call, SafetyField};
+use super::{Call, SafetyField, required_tool};
 use crate::{
     model::{
         api::Api,
@@ -104,6 +104,9 @@ fn encode_chat(call: &ChatCall, lost: Option<&Untranslatable>, target: &Target<'
         Some(call) => translate(call, target).map(|request| UpstreamRequest { response_fits: false, ..request }),
     }
     .map_err(|error| in_words_of(call.api(), error))?;
+    if let Some(lost) = lost {
+        required_tool::check(call, lost, &request).map_err(|error| in_words_of(call.api(), error))?;
+    }
     if with_images.is_some() {
         request
             .changed

@@ -14,6 +14,7 @@ mod media;
 mod passed_on;
 mod prompt_prefix;
 mod properties;
+mod required_tool;
 mod stop;
 mod texts;
 mod visit;

@@ -279,6 +279,9 @@ pub(super) fn write_choice(raw: &str, json: &mut Json<'_>, lost: &mut Untranslat
             json.close_object();
             json.close_object();
         }
+        ("allowed_tools", _, Some(mode)) if mode.inner() == "required" && !allows_own_tool(raw) => {
+            lost.need("tool_choice", "only Responses API endpoints can be required to call a hosted tool");
+        }
         ("allowed_tools", _, Some(mode)) => {
             json.literal_at("tool_choice", mode);
             lost.note("tool_choice");
@@ -286,4 +289,10 @@ pub(super) fn write_choice(raw: &str, json: &mut Json<'_>, lost: &mut Untranslat
         _ => lost.need("tool_choice", "only Responses API endpoints accept a `tool_choice` of this type"),
     }
     Ok(())
+}
+
+/// Whether a choice of `allowed_tools` has one that the client runs.
+fn allows_own_tool(choice: &str) -> bool {
+    let mut tools = Checked::alone(choice).pick(["tools"])[0].items();
+    tools.any(|tool| matches!(tool.pick(["type"])[0].text().as_deref(), Some("function" | "custom" | "namespace")))
 }
