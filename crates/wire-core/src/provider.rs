@@ -12,6 +12,7 @@ use crate::{
     cloud::{Cloud, CloudApi},
     dialect::Dialect,
     listed_reasoning,
+    paid::nonstandard_tier,
     quirks::{Corrections, ModelName, NamePattern, Quirks},
     rate_limit::RateLimitScheme,
     vendor::{self, Tiers, Vendor},
@@ -183,6 +184,15 @@ impl ProviderInfo {
     /// Its service tiers, if they are known.
     pub fn tiers(&self) -> Option<&'static Tiers> {
         self.built_in()?.tiers.as_ref()
+    }
+
+    /// Whether its file says that it does not have this service tier. A name that no file has may be a new tier of a vendor that has some.
+    pub fn lacks_tier(&self, tier: &str) -> bool {
+        let Some(own) = self.tiers().filter(|_| nonstandard_tier(tier).is_some()) else { return false };
+        let has = |tiers: &Tiers| tiers.names.iter().any(|name| name == tier);
+        let is_known = || Vendor::all().iter().filter_map(|vendor| vendor.tiers.as_ref()).any(has);
+        let is_corrected = || self.corrections.provider.accepts.iter().any(|field| field == "service_tier");
+        !has(own) && (own.names.is_empty() || is_known()) && !is_corrected()
     }
 
     /// Whether it is OpenAI itself or Azure OpenAI.

@@ -44,6 +44,11 @@ impl Target<'_> {
     pub fn lowered(&self, asked: Option<u32>) -> Option<u32> {
         self.max_output.filter(|most| asked.is_some_and(|asked| asked > *most))
     }
+
+    /// Whether a service tier is `asked` for that the provider does not have.
+    pub fn lacks_tier(&self, asked: Option<&str>) -> bool {
+        asked.is_some_and(|tier| self.provider.lacks_tier(tier))
+    }
 }
 
 impl std::fmt::Debug for Target<'_> {

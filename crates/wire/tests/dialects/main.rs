@@ -17,5 +17,6 @@ mod properties;
 mod required_tool;
 mod stop;
 mod texts;
+mod tiers;
 mod visit;
 mod whole_responses;

@@ -140,6 +140,7 @@ impl Writer<'_> {
             Treatment::Reasoning => self.reasoning(field),
             Treatment::Parameter => self.parameter(field, json_field),
             Treatment::Extra if self.rejects(field.name()) => self.drop(field),
+            Treatment::Extra if field == Field::ServiceTier && self.target.lacks_tier(self.call.service_tier()) => self.drop(field),
             Treatment::Extra => FieldAction::Keep,
         }
     }

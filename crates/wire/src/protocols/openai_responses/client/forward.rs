@@ -161,6 +161,7 @@ impl Writer<'_> {
             // In this API, these fields are for the vendor, and not for the gateway.
             ("prompt_cache_options", _) if rejected => self.drop("prompt_cache_options"),
             ("max_tool_calls" | "prompt_cache_options" | "stream_options", _) => !rejected,
+            ("service_tier", _) if self.target.lacks_tier(self.call.service_tier()) => self.drop("service_tier"),
             ("reasoning", _) if !self.able => self.drop("reasoning"),
             (_, Some(field)) => match field.treatment() {
                 Treatment::Gateway => {

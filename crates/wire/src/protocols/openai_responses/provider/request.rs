@@ -282,7 +282,8 @@ impl<'a> Encoder<'_, 'a> {
         if let Some(user) = self.target.user.filter(|_| self.target.quirks.user) {
             json.string_at("user", user);
         }
-        if let Some(tier) = self.take("service_tier", self.request.service_tier.as_deref()) {
+        let tier = self.request.service_tier.as_deref();
+        if let Some(tier) = self.parameters.take_unless(self.target.lacks_tier(tier), "service_tier", tier) {
             json.string_at("service_tier", tier);
         }
         if let Some(key) = self.take("prompt_cache_key", self.request.prompt_cache_key) {
