@@ -103,6 +103,7 @@ impl ClientApi for Api {
         };
         (has_no_stop_reason && facts.finish_reason == Some(FinishReason::Error))
             .then(|| facts.native_finish_reason.as_deref().unwrap_or("error"))
+            .filter(|reason| !messages::STOP_REASONS.contains(reason))
     }
 
     fn keep_alive(self) -> &'static [u8] {

@@ -143,3 +143,20 @@ async fn agents_find_their_way() {
     }
     assert_eq!(mesh.get("/v1/nothing").await.status, 404);
 }
+
+#[tokio::test]
+async fn a_response_that_anthropic_could_not_finish_is_no_normal_stop() {
+    for reason in ["schema_enforcement_failed", "server_timeout"] {
+        let response = json!({ "content": [{ "type": "text", "text": "{" }], "stop_reason": reason, "usage": { "output_tokens": 1 } });
+        let canned = tidegate_testkit::Canned::start("200 OK", &response.to_string()).await;
+        let topology = tidegate_testkit::Topology::new().provider("a", |p| {
+            p.dialect = Dialect::AnthropicMessages;
+            p.served_by(&canned);
+        });
+        let mesh = topology.start().await;
+        let request = json!({ "model": "m", "max_tokens": 9, "messages": [{ "role": "user", "content": "hello" }] });
+        let choice = ok(&mesh.post("/v1/chat/completions", &request).await)["choices"][0].take();
+        assert_eq!((&choice["finish_reason"], &choice["native_finish_reason"]), (&json!("error"), &json!(reason)));
+        assert_eq!(ok(&mesh.post("/v1/messages", &request).await)["stop_reason"], reason, "its own client can resume or discard it");
+    }
+}

@@ -55,7 +55,7 @@ fn write_stop_reason(facts: &Facts, stop_sequences: &[String], json: &mut Json<'
         Some(FinishReason::ToolCalls) => "tool_use",
         Some(FinishReason::Stop) | None if facts.tool_calls > 0 => "tool_use",
         Some(FinishReason::Stop) if sequence.is_some() => "stop_sequence",
-        // For `Error` the edge sends an error instead; see `Api::unreportable_failure`.
+        // For an `Error` without such a reason, the edge sends an error instead; see `Api::unreportable_failure`.
         Some(FinishReason::Stop | FinishReason::Error) | None => native.unwrap_or("end_turn"),
     };
     json.string_at("stop_reason", reason);
@@ -67,4 +67,5 @@ fn write_stop_reason(facts: &Facts, stop_sequences: &[String], json: &mut Json<'
 }
 
 /// The provider's own reasons that say more than the normalized one.
-const STOP_REASONS: [&str; 4] = ["stop_sequence", "pause_turn", "compaction", "model_context_window_exceeded"];
+pub(crate) const STOP_REASONS: [&str; 6] =
+    ["stop_sequence", "pause_turn", "compaction", "model_context_window_exceeded", "schema_enforcement_failed", "server_timeout"];

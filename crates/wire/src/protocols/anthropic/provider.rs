@@ -30,6 +30,7 @@ fn finish_reason(stop_reason: &str) -> FinishReason {
         "max_tokens" | "model_context_window_exceeded" | "pause_turn" | "compaction" => FinishReason::Length,
         "tool_use" => FinishReason::ToolCalls,
         "refusal" => FinishReason::ContentFilter,
+        "schema_enforcement_failed" | "server_timeout" => FinishReason::Error,
         // `end_turn`, `stop_sequence`, and any reason that is added in the future: the text before it is complete.
         _ => FinishReason::Stop,
     }
