@@ -237,6 +237,7 @@ const RULES: &[Rule] = &[
             "validationexception",
             "bad_request_error",
             "badrequesterror",
+            "data_residency_mismatch",
         ],
         phrases: &[],
     },

@@ -270,3 +270,10 @@ fn a_code_is_read_as_its_vendor_means_it() {
     let ours = Failure::seen(Cut, "exceeded model token limit");
     assert_eq!(ours.clone().meant_by(crate::ProviderCatalog::shipped().get("moonshot").unwrap()), ours);
 }
+
+#[test]
+fn a_residency_mismatch_in_a_stream_is_no_failure_of_the_server() {
+    let failure = reported_in_body(br#"{"code":"data_residency_mismatch","message":"The project's region does not allow this request"}"#);
+    assert_eq!(failure.kind, FailureKind::InvalidRequest);
+    assert!(failure.public_message().contains("region"));
+}
