@@ -146,6 +146,7 @@ fn server_span(
         KeyValue::new("gen_ai.request.model", asked.to_string()),
         KeyValue::new("gen_ai.response.id", generation.context.arrived.id.to_string()),
         KeyValue::new("gen_ai.usage.input_tokens", count(bill.usage.prompt_tokens)),
+        KeyValue::new("gen_ai.usage.cache_read.input_tokens", count(bill.usage.cached_tokens)),
         KeyValue::new("gen_ai.usage.output_tokens", count(bill.usage.completion_tokens)),
         KeyValue::new("http.request.method", "POST"),
         KeyValue::new("http.response.status_code", i64::from(end.status)),

@@ -460,7 +460,17 @@ async fn spans_reach_a_collector() {
     let message = received.lock().clone();
     let holds = |bytes: &[u8]| message.windows(bytes.len()).any(|window| window == bytes);
     let id = response.header("x-generation-id").to_owned();
-    for text in ["gen_ai.request.model", "gen_ai.provider.name", "gen_ai.usage.output_tokens", "up-m", "a/m", "b/m", "service.name", &id] {
+    for text in [
+        "gen_ai.request.model",
+        "gen_ai.provider.name",
+        "gen_ai.usage.output_tokens",
+        "gen_ai.usage.cache_read.input_tokens",
+        "up-m",
+        "a/m",
+        "b/m",
+        "service.name",
+        &id,
+    ] {
         assert!(holds(text.as_bytes()), "{text} is missing");
     }
     assert!(holds(&trace), "the caller's trace");
