@@ -255,6 +255,18 @@ pub struct ErrorBody<'a> {
 }
 
 impl ErrorBody<'_> {
+    /// The `type` of the error in OpenAI's APIs.
+    pub fn openai_type(&self) -> &'static str {
+        match self.code {
+            401 => "authentication_error",
+            402 => "insufficient_quota",
+            403 => "permission_error",
+            429 => "rate_limit_error",
+            500.. => "server_error",
+            _ => "invalid_request_error",
+        }
+    }
+
     /// The message for an API whose clients find a prompt that is too long by `phrase`, and then compact their conversation. A message without
     /// the phrase gets `prefix`, which has it.
     pub fn message_with(&self, phrase: &str, prefix: &str) -> std::borrow::Cow<'_, str> {

@@ -297,7 +297,10 @@ mod tests {
     #[test]
     fn absent_fields_are_left_out() {
         let body = ErrorBody { code: 400, message: "no \"model\"", ..ErrorBody::default() };
-        assert_eq!(parse(&Api::Chat.error_json(&body)), serde_json::json!({"error": {"code": 400, "message": "no \"model\""}}));
+        assert_eq!(
+            parse(&Api::Chat.error_json(&body)),
+            serde_json::json!({"error": {"code": 400, "message": "no \"model\"", "type": "invalid_request_error"}})
+        );
     }
 
     #[test]
@@ -331,6 +334,7 @@ mod tests {
                 "error": {
                     "code": 503,
                     "message": "all providers are overloaded",
+                    "type": "server_error",
                     "metadata": {
                         "error_type": "provider_overloaded",
                         "provider_name": "A",

@@ -20,6 +20,7 @@ fn write_fields(body: &ErrorBody<'_>, out: &mut Vec<u8>) {
     Json::new(out).integer(u64::from(body.code));
     let mut error = Json::continuing(out);
     error.string_at("message", &body.message_with("maximum context length", "This model's maximum context length is exceeded"));
+    error.string_at("type", body.openai_type());
     error.optional_string_at("param", body.param);
     body.write_details(&mut error);
     out.push(b'}');

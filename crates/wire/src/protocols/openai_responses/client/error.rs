@@ -9,7 +9,7 @@ pub(crate) fn error(body: &ErrorBody<'_>) -> Vec<u8> {
     let mut out = b"{\"error\":{".to_vec();
     let mut error = Json::new(&mut out);
     error.string_at("message", body.message);
-    error.string_at("type", kind(body.code));
+    error.string_at("type", body.openai_type());
     match body.param {
         Some(param) => error.string_at("param", param),
         None => error.raw_at("param", b"null"),
@@ -31,17 +31,6 @@ pub(super) fn of_response(body: &ErrorBody<'_>) -> Vec<u8> {
     body.write_details(&mut error);
     out.push(b'}');
     out
-}
-
-fn kind(status: u16) -> &'static str {
-    match status {
-        401 => "authentication_error",
-        402 => "insufficient_quota",
-        403 => "permission_error",
-        429 => "rate_limit_error",
-        500.. => "server_error",
-        _ => "invalid_request_error",
-    }
 }
 
 /// From this code, agents decide whether to wait, to shorten the conversation, or to give up.
