@@ -101,6 +101,10 @@ impl Amounts {
         self.0[0]
     }
 
+    pub(crate) fn input(self) -> f64 {
+        self.0[1]
+    }
+
     pub(crate) fn output(self) -> f64 {
         self.0[2]
     }

@@ -26,6 +26,8 @@ struct User {
     offered: Rate,
     /// Seconds since its last request.
     idle: f64,
+    /// Seconds since its first response.
+    measured_for: f64,
     /// The vendor has rejected one of its requests.
     is_throttled: bool,
     /// Sums over its recent responses: responses, estimated input, counted input and output.
@@ -103,6 +105,9 @@ impl Meters {
             workspace.users.retain(|_, user| {
                 user.offered.advance(seconds, DEMAND_MEMORY);
                 user.idle += seconds;
+                if user.responses > 0.0 {
+                    user.measured_for += seconds;
+                }
                 user.idle < USER_MEMORY
             });
             !workspace.users.is_empty()
@@ -147,6 +152,11 @@ impl Meters {
 
     /// Whether a user asks for clearly less than an equal part of all demand, or its workspace does.
     fn is_light(&self, flow: Flow) -> bool {
+        let user = self.workspaces.get(&flow.workspace).and_then(|workspace| workspace.users.get(&flow.user));
+        if user.is_some_and(|user| user.measured_for < FIRST_OUTPUT_FADES) {
+            // Its demand still has the output that was guessed for its first requests, which says nothing about it.
+            return self.is_light_by(flow, |shares| shares.requests().max(shares.input()));
+        }
         self.is_light_by(flow, Amounts::dominant)
     }
 
@@ -168,6 +178,8 @@ const USE_MEMORY: f64 = 15.0;
 const USER_MEMORY: f64 = 120.0;
 /// The usual length of a chat response.
 const FIRST_OUTPUT: f64 = 400.0;
+/// Seconds until that is under 1% of the demand.
+const FIRST_OUTPUT_FADES: f64 = 5.0 * DEMAND_MEMORY;
 const FIRST_HELD_PART: f64 = 0.25;
 const KEPT_PER_RESPONSE: f64 = 0.95;
 const LIGHT_PART: f64 = 0.75;

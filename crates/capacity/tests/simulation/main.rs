@@ -9,7 +9,7 @@ mod world;
 use std::time::Duration;
 
 use tidegate_capacity::Priority::{Batch, Interactive, Standard};
-use tidegate_capacity::{Flow, Limiter, Pool, PoolLimits, Preset, Priority};
+use tidegate_capacity::{Flow, Limiter, Pool, PoolLimits, Preset, Priority, Tokens};
 
 use sizes::Sizes;
 use vendor::Vendor;
@@ -138,6 +138,28 @@ fn only_a_light_user_beside_a_flood_tries_again_and_not_for_ever() {
     assert_eq!(limiter.retry_in(&large, Duration::ZERO, Duration::ZERO), Some(second));
     assert_eq!(limiter.retry_in(&large, 10 * second, Duration::ZERO), None, "it has waited long enough");
     assert_eq!(limiter.retry_in(&small, Duration::ZERO, Duration::ZERO), None, "the flood is told at once");
+}
+
+#[test]
+fn a_flood_of_short_responses_is_held_back_before_the_light_user_has_had_one() {
+    let mut limiter = Limiter::<()>::new(Pool::default(), Duration::ZERO);
+    let [agent, bulk] = [1, 2].map(|user| Flow { user, ..Flow::default() });
+    let mut held_back = 0;
+    for number in 0..100 {
+        let now = Duration::from_millis(50 * number);
+        let flow = if number % 10 == 9 { agent } else { bulk };
+        let claim = limiter.offer(flow, 10, None, now);
+        if limiter.try_pass(claim, now).is_none() {
+            assert_eq!(flow, bulk);
+            held_back += 1;
+        } else if number % 5 == 0 {
+            limiter.settle(&claim, Some(Tokens { input: 10, cached: 0, output: 1 }), now);
+        } else {
+            limiter.settle(&claim, None, now);
+            limiter.rejected(flow, Duration::from_secs(1), now);
+        }
+    }
+    assert!(held_back > 30, "{held_back}");
 }
 
 #[test]
