@@ -160,3 +160,20 @@ async fn a_response_that_anthropic_could_not_finish_is_no_normal_stop() {
         assert_eq!(ok(&mesh.post("/v1/messages", &request).await)["stop_reason"], reason, "its own client can resume or discard it");
     }
 }
+
+#[tokio::test]
+async fn a_translated_message_has_the_fields_that_the_specification_requires() {
+    let mesh = mesh_of(Dialect::OpenaiChat, "some-model").await;
+    let mut request = json!({ "model": "m", "max_tokens": 99, "messages": [{ "role": "user", "content": "hello" }] });
+    let whole = ok(&mesh.post(MESSAGES, &request).await);
+    assert_eq!(whole["content"][0].get("citations"), Some(&Value::Null));
+    request["stream"] = json!(true);
+    let start = events(&mesh, MESSAGES, &request).await[0]["message"].take();
+    let required = "/stop_details /container /usage/cache_creation /usage/cache_read_input_tokens /usage/inference_geo \
+        /usage/output_tokens_details /usage/server_tool_use /usage/service_tier";
+    for message in [whole, start] {
+        for pointer in required.split_whitespace() {
+            assert!(message.pointer(pointer).is_some(), "{pointer} in {message}");
+        }
+    }
+}

@@ -64,6 +64,13 @@ fn write_stop_reason(facts: &Facts, stop_sequences: &[String], json: &mut Json<'
         Some(sequence) => json.string(sequence),
         None => json.null(),
     }
+    write_unused_fields(json);
+}
+
+/// Writes the fields beside a stop reason that the specification requires, and that no other API has.
+fn write_unused_fields(json: &mut Json<'_>) {
+    json.raw_at("stop_details", b"null");
+    json.raw_at("container", b"null");
 }
 
 /// The provider's own reasons that say more than the normalized one.

@@ -96,7 +96,9 @@ fn write_text(text: &[Fragment<'_>], annotations: &[Annotation<'_>], json: &mut 
     json.string_at("type", "text");
     json.key("text");
     Fragment::write_all(text, json);
-    if !annotations.is_empty() {
+    if annotations.is_empty() {
+        json.raw_at("citations", b"null");
+    } else {
         json.array_at("citations");
         for annotation in annotations {
             json.open_object();

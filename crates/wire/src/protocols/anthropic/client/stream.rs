@@ -10,7 +10,7 @@ use crate::{
     model::{
         content::{Annotation, Call, Detail, Fragment, Media, Source},
         delta::{Delta, End},
-        facts::Stamp,
+        facts::{Closing, Stamp},
         response_options::ResponseOptions,
         seal,
     },
@@ -112,8 +112,11 @@ impl StreamWriter {
             json.null();
             json.key("stop_sequence");
             json.null();
+            super::write_unused_fields(json);
             // Usage is not known yet; the last event has it.
-            json.copy("usage", "{\"input_tokens\":0,\"output_tokens\":0}");
+            let mut counts = Vec::with_capacity(256);
+            usage::write_usage(&mut counts, None, None, &Closing::default());
+            json.raw_at("usage", &counts);
             json.close_object();
         });
     }

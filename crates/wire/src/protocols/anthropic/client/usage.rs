@@ -25,6 +25,10 @@ pub(super) fn write_usage(out: &mut Vec<u8>, usage: Option<&Usage>, theirs: Opti
         fields.integer_at("cache_creation_input_tokens", usage.cache_write_tokens);
         fields.integer_at("cache_read_input_tokens", usage.cached_tokens);
         fields.integer_at("output_tokens", usage.completion_tokens);
+        // The specification requires them, and allows null.
+        for name in ["cache_creation", "output_tokens_details", "server_tool_use", "service_tier", "inference_geo"] {
+            fields.raw_at(name, b"null");
+        }
     }
     if let Some(cost) = &closing.cost {
         cost.write(&mut Json::continuing(out));

@@ -34,8 +34,7 @@ pub(crate) fn write_response(stamp: &Stamp, facts: &Facts, wanted: &ResponseOpti
     if let Some(tier) = &facts.service_tier {
         json.string_at("service_tier", tier);
     }
-    json.key("system_fingerprint");
-    json.null();
+    json.string_at("system_fingerprint", "");
     json.array_at("choices");
     choices.iter().enumerate().for_each(|(index, choice)| write_choice(choice, index, wanted, &mut json));
     json.close_array();

@@ -71,8 +71,8 @@ pub(crate) fn read_completion(body: Bytes, stamp: &Stamp, wanted: &ResponseOptio
         Json::continuing(&mut head).integer_at("created", stamp.created);
     }
     if !response.fingerprint {
-        // Clients that check a schema need the field, and hosts other than OpenAI often leave it out.
-        Json::continuing(&mut head).raw_at("system_fingerprint", b"null");
+        // Hosts other than OpenAI often leave it out. OpenRouter's schema requires the field, and OpenAI's a string.
+        Json::continuing(&mut head).string_at("system_fingerprint", "");
     }
     // The template is used only once, so the text is copied with everything around it.
     response.choices.text = None;
