@@ -63,6 +63,15 @@ def test_a_warm_up_is_free_and_errors_leave_the_socket_open(own):
         assert turn(connection, previous_response_id=warm["id"])["response"]["usage"]["input_tokens"] > 200
 
 
+def test_a_rejected_turn_evicts_the_response_that_it_continues_from_its_own_lane(gateway):
+    with socket(gateway) as connection:
+        first = turn(connection, store=False)["response"]["id"]
+        assert turn(connection, previous_response_id=first, model="none", stream_id="other")["status"] == 400
+        assert turn(connection, previous_response_id=first, store=False, stream_id="other")["type"] == "response.completed"
+        assert turn(connection, previous_response_id=first, model="none")["status"] == 400
+        assert turn(connection, previous_response_id=first)["error"]["code"] == "previous_response_not_found"
+
+
 def test_a_turn_fails_over_and_is_limited_like_any_request(own):
     gateway = own(keys={"test": {"limits": [{"requests_per_minute": 1, "burst": 1}]}})
     with socket(gateway) as connection:

@@ -2,7 +2,7 @@
 
 mod memory;
 
-use std::collections::{HashSet, VecDeque};
+use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -43,7 +43,7 @@ pub(super) fn open(worker: &Arc<Worker>, connection: &ConnectionInfo, request: R
     let client = Arc::new(Client { worker: Arc::clone(worker), connection: *connection, credential, head: request.head });
     Ok(handshake.accept(body_bytes, room, move |socket| async move {
         let mut session = Session::new(Arc::clone(&client.worker), client.credential.clone(), socket);
-        let mut lanes = Lanes { client, memory, waiting: VecDeque::new(), busy: HashSet::new(), turns: SelectAll::new() };
+        let mut lanes = Lanes { client, memory, waiting: VecDeque::new(), busy: HashMap::new(), turns: SelectAll::new() };
         let Err(closing) = lanes.serve(&mut session).await;
         drop(lanes);
         session.close(closing, |error| Some(error_event(error))).await;
@@ -63,7 +63,8 @@ struct Lanes {
     client: Arc<Client>,
     memory: Memory,
     waiting: VecDeque<Create>,
-    busy: HashSet<Option<String>>,
+    /// The lanes with a turn, and the response that each continues.
+    busy: HashMap<Option<String>, Option<String>>,
     turns: SelectAll<BoxStream<'static, Output>>,
 }
 
@@ -73,6 +74,8 @@ struct Output {
     event: Bytes,
     /// Set for the last event of a turn. After a response, it has that response's ID and conversation.
     end: Option<Option<(String, Conversation)>>,
+    /// The turn has ended with an error status, and without a response.
+    is_rejected: bool,
 }
 
 impl Lanes {
@@ -89,16 +92,20 @@ impl Lanes {
                     Incoming::Tick if self.turns.is_empty() && self.client.worker.draining.is_announced() => return Err(Closing::Draining),
                     Incoming::Tick => {}
                 },
-                Some(Output { lane, event, end }) = self.turns.next() => {
+                Some(Output { lane, event, end, is_rejected }) = self.turns.next() => {
                     send(session, lane.as_deref(), event).await?;
                     if let Some(end) = end {
-                        self.busy.remove(&lane);
-                        end.into_iter().for_each(|(id, conversation)| self.memory.keep(lane.clone(), id, conversation));
+                        let previous = self.busy.remove(&lane).flatten();
+                        match (end, previous) {
+                            (Some((id, conversation)), _) => self.memory.keep(lane, id, conversation),
+                            (None, Some(previous)) if is_rejected => self.memory.forget(lane.as_deref(), &previous),
+                            (None, _) => {}
+                        }
                     }
                 }
             }
             while let Some(create) = self.next_to_start() {
-                self.busy.insert(create.lane.clone());
+                self.busy.insert(create.lane.clone(), create.previous.clone());
                 let earlier = create.previous.as_deref().and_then(|id| self.memory.get(id));
                 self.turns.push(stream::once(turn(Arc::clone(&self.client), create, earlier)).flatten().boxed());
             }
@@ -118,7 +125,7 @@ impl Lanes {
     }
 
     fn next_to_start(&mut self) -> Option<Create> {
-        let at = self.waiting.iter().position(|create| self.busy.len() < MOST_RUNNING && !self.busy.contains(&create.lane))?;
+        let at = self.waiting.iter().position(|create| self.busy.len() < MOST_RUNNING && !self.busy.contains_key(&create.lane))?;
         self.waiting.remove(at)
     }
 }
@@ -131,7 +138,8 @@ async fn turn(client: Arc<Client>, mut create: Create, earlier: Option<Conversat
     let Client { worker, connection, head, .. } = &*client;
     let lane = create.lane.clone();
     let shared = &worker.shared;
-    let only = |event: String| stream::iter([Output { lane: lane.clone(), event: event.into(), end: Some(None) }]).boxed();
+    let only =
+        |event: String| stream::iter([Output { lane: lane.clone(), event: event.into(), end: Some(None), is_rejected: true }]).boxed();
     let stores = client
         .credential
         .principal(shared)
@@ -184,7 +192,7 @@ async fn turn(client: Arc<Client>, mut create: Create, earlier: Option<Conversat
             Some((id.clone(), if stores && is_stored { Conversation::stored(id) } else { conversation.with(output) }))
         };
         let end = ending(&event).map(|response| response.and_then(continued));
-        Output { lane: lane.clone(), event, end }
+        Output { lane: lane.clone(), event, end, is_rejected: false }
     };
     events.filter(|event| std::future::ready(event.starts_with(b"{"))).map(output).boxed()
 }

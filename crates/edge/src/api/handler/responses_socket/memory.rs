@@ -115,6 +115,11 @@ impl Memory {
         self.kept.iter().find(|(_, own, _)| own == id).map(|(.., conversation)| conversation.clone())
     }
 
+    /// Open Responses requires this after a turn that continues the response gets an error status. Another lane may still need its own.
+    pub(super) fn forget(&mut self, lane: Option<&str>, id: &str) {
+        self.kept.retain(|(own_lane, own_id, _)| own_lane.as_deref() != lane || own_id != id);
+    }
+
     pub(super) fn keep(&mut self, lane: Option<String>, id: String, conversation: Conversation) {
         self.kept.retain(|(own, ..)| *own != lane);
         self.kept.push_back((lane, id, conversation));
