@@ -44,6 +44,8 @@ pub struct Claim {
     amounts: Amounts,
     held: Amounts,
     is_reserved: bool,
+    /// See [`Throttle::sample`].
+    sample: u64,
 }
 
 /// What a limiter has done lately.
@@ -153,7 +155,7 @@ impl<T> Limiter<T> {
             Source::Learned => amounts,
             Source::Alone | Source::Leader => self.pool.limits.while_running(amounts, input, max_output, self.meters.held_part(flow)),
         };
-        Claim { flow, input, max_output, amounts, held, is_reserved: false }
+        Claim { flow, input, max_output, amounts, held, is_reserved: false, sample: self.throttle.sample() }
     }
 
     /// Lets a request pass if there is room, and nobody waits who would be before it.
@@ -204,7 +206,7 @@ impl<T> Limiter<T> {
         self.buckets.charge(claim.flow, claim.is_reserved, self.cost(claim.held));
         self.meters.sent(claim.flow, claim.amounts);
         self.throttle.sent(claim.amounts);
-        claim
+        Claim { sample: self.throttle.sample(), ..claim }
     }
 
     /// When to send a request again whose 429 is caused by another user's flood; `None` if it is not, or if it has `waited` long enough.
@@ -303,7 +305,7 @@ impl<T> Limiter<T> {
         self.meters.sent(claim.flow, counted - claim.amounts);
         match used {
             Some(used) => self.meters.learn(claim.flow, &limits, claim.input, used),
-            None => self.throttle.sent(claim.amounts * -1.0),
+            None => self.throttle.take_back(claim.amounts, claim.sample),
         }
     }
 

@@ -14,6 +14,10 @@ pub(crate) struct Throttle {
     /// Without what was rejected.
     sent: Amounts,
     rejections: f64,
+    /// The number of the sample that they count for.
+    sample: u64,
+    /// The one before. Requests that were on their way at its end may still be rejected, so `doubt` and `odds` take it in only with the next.
+    previous: Sample,
     blocked_until: Duration,
     /// Seconds after a block in which the rate grows back to the learned one.
     ramp: f64,
@@ -24,6 +28,14 @@ pub(crate) struct Throttle {
     odds: f64,
     /// The 429s do not depend on the load, so nothing is learned until then.
     disproved_until: Duration,
+}
+
+/// The requests between two series of 429s.
+#[derive(Debug, Default, Clone, Copy)]
+struct Sample {
+    accepted: f64,
+    rejections: f64,
+    was_paced: bool,
 }
 
 impl Throttle {
@@ -48,8 +60,22 @@ impl Throttle {
         self.blocked_until.saturating_sub(now)
     }
 
+    /// The sample in which a request counts that is sent now.
+    pub(crate) fn sample(&self) -> u64 {
+        self.sample
+    }
+
     pub(crate) fn sent(&mut self, amounts: Amounts) {
         self.sent = self.sent + amounts;
+    }
+
+    /// The vendor has not accepted a request that counts in `sample`. In a later one, that would look as if sending less had not helped.
+    pub(crate) fn take_back(&mut self, amounts: Amounts, sample: u64) {
+        if sample == self.sample {
+            self.sent = self.sent - amounts;
+        } else if sample + 1 == self.sample {
+            self.previous.accepted -= amounts.requests();
+        }
     }
 
     /// `is_flooded` says whether one user asks for far more than another.
@@ -67,11 +93,12 @@ impl Throttle {
         // Which limit it was is not known. Requests and all tokens stand for any.
         let [requests, _, _, tokens] = self.sent.0.map(|sent| elapsed.map_or(0.0, |elapsed| sent.max(0.0) / elapsed.as_secs_f64()));
         let measured = Amounts([requests, 0.0, 0.0, tokens]);
-        self.doubt = paced.map_or(0.0, |_| (self.doubt + 1.0 - accepted / (2.0 * self.odds + 0.5)).max(0.0));
-        if paced.is_none() {
-            self.odds = accepted / self.rejections;
+        self.doubt = self.doubt_after(self.previous);
+        if !self.previous.was_paced {
+            self.odds = self.previous.accepted.max(0.0) / self.previous.rejections.max(1.0);
         }
-        if self.doubt >= MOST_DOUBT {
+        self.previous = Sample { accepted, rejections: self.rejections, was_paced: paced.is_some() };
+        if self.doubt_after(self.previous) >= MOST_DOUBT {
             self.disproved_until = now + DISPROVED_FOR;
         }
         self.rate = match paced {
@@ -86,6 +113,11 @@ impl Throttle {
         self.began = Some(now);
         self.sent = Amounts::default();
         self.rejections = 0.0;
+        self.sample += 1;
+    }
+
+    fn doubt_after(&self, sample: Sample) -> f64 {
+        if sample.was_paced { (self.doubt + 1.0 - sample.accepted / (2.0 * self.odds + 0.5)).max(0.0) } else { 0.0 }
     }
 }
 

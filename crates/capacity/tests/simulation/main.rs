@@ -163,6 +163,30 @@ fn a_flood_of_short_responses_is_held_back_before_the_light_user_has_had_one() {
 }
 
 #[test]
+fn late_429s_of_requests_from_before_a_limit_was_learned_do_not_disprove_it() {
+    let mut limiter = Limiter::<()>::new(Pool::default(), Duration::ZERO);
+    let second = Duration::from_secs(1);
+    let [agent, bulk] = [1, 2].map(|user| Flow { user, ..Flow::default() });
+    limiter.rejected(agent, second, Duration::ZERO);
+    let mut send = |flow| {
+        let claim = limiter.offer(flow, 10, None, second);
+        limiter.pass(claim)
+    };
+    let light = send(agent);
+    let flood: Vec<_> = (0..80).map(|_| send(bulk)).collect();
+    // The vendor takes 10. The limit is learned at the 40th rejection, while 30 more are on their way.
+    for claim in &flood[10..] {
+        limiter.settle(claim, None, second);
+        limiter.rejected(bulk, second, second);
+    }
+
+    let now = 2 * second;
+    limiter.rejected(agent, second, now);
+    assert_eq!(limiter.retry_in(&light, Duration::ZERO, now), Some(second));
+    assert!(limiter.try_pass(flood[0], now).is_none(), "the flood is still held back");
+}
+
+#[test]
 fn a_pool_with_room_delays_nobody() {
     let scenario = Scenario::of([Client::of(1, Standard, 0.2), Client::of(2, Batch, 0.2).at(&[3])]);
     each_seed("no overload", &scenario, |outcome| {
