@@ -34,5 +34,5 @@ pub(super) fn weigh(settings: &Settings, output: u32, considered: &mut [Consider
 
 /// Round trips that differ by no more are equal. The regions of one continent are about that far apart.
 const NEAR_MS: u16 = 25;
-/// Two distant deployments together keep 6% of the traffic, which shows when they are quicker.
-const FAR_HALVINGS: u8 = 5;
+/// Two distant deployments together keep 3% of the traffic, which shows when they are quicker.
+const FAR_HALVINGS: u8 = 6;
