@@ -28,8 +28,9 @@ def gateway(tmp_path):
             "other": {"base_url": f"{url}/v1", "credentials": ["none"]},
         }
         models = {"anthropic": "house/claude", "second": "house/claude", "other": "house/other"}
+        names = {"house/claude": "claude-haiku-4-5", "house/other": "other"}
         offer = {"context_length": 100_000, "prices": {"prompt": 1, "completion": 1}}
-        endpoints = [{"provider": provider, "model": model, **offer} for provider, model in models.items()]
+        endpoints = [{"provider": provider, "model": model, "upstream_model": names[model], **offer} for provider, model in models.items()]
         return {"providers": providers, "models": {model: {} for model in models.values()}, "endpoints": endpoints}
 
     with scripted(config) as script:
@@ -103,3 +104,22 @@ def test_no_field_of_an_sdk_is_copied_into_a_translation_unread(gateway, path, f
     names = fields.__annotations__.keys() - {"betas", "workspace_id", "moderation", "model", *prompt}
     answers = {name: gateway.post(path, {"model": "house/other", **prompt, name: {"new": True}}, chat()) for name in names}
     assert not {name for name, answer in answers.items() if answer.headers["x-tidegate-unknown"] == name}
+
+
+@pytest.mark.parametrize(("signature", "asks_again", "thinks"), [("own", False, True), ("foreign", False, False), ("foreign", True, True)])
+def test_a_thinking_budget_pauses_for_a_turn_whose_reasoning_was_signed_elsewhere(gateway, signature, asks_again, thinks):
+    def respond(request):
+        blocks = request.body["messages"][1]["content"]
+        is_foreign = any(block.get("signature") == "foreign" for block in blocks)
+        return error(400, "invalid_request_error", "Invalid `signature` in `thinking` block") if is_foreign else message()
+
+    call = {"type": "tool_use", "id": "toolu_1", "name": "read", "input": {}}
+    turns = [
+        user("Hi"),
+        {"role": "assistant", "content": [{"type": "thinking", "thinking": "Read it.", "signature": signature}, call]},
+        user([{"type": "tool_result", "tool_use_id": "toolu_1", "content": "tide"}]),
+        *([{"role": "assistant", "content": "Done."}, user("More")] if asks_again else []),
+    ]
+    tools = [{"name": "read", "input_schema": {"type": "object"}}]
+    answer = ask(gateway, respond, messages=turns, tools=tools, max_tokens=4000, thinking={"type": "enabled", "budget_tokens": 2000})
+    assert (answer.status, gateway.sent.get("thinking", {}).get("type") == "enabled") == (200, thinks)

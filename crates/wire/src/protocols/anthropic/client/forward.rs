@@ -110,7 +110,14 @@ pub(crate) fn encode(
             }
             "messages" if needs_repair => {
                 let repaired = history::repair(body, json_field.value, target, &mut edits);
-                match repaired.map_err(|error| RequestError::invalid("messages", error.to_string()))? {
+                let repaired = repaired.map_err(|error| RequestError::invalid("messages", error.to_string()))?;
+                // With a budget, such a turn is rejected. The translation pauses the thinking until the next one.
+                if repaired.lacks_thinking
+                    && source.fields.iter().any(|field| field.key.is(body, "thinking") && budget(field.value.of(body)) > 0)
+                {
+                    return Ok(None);
+                }
+                match repaired.late_system {
                     LateSystem::Unchanged => {}
                     LateSystem::AsUser => changed.push(Change { field: "messages", instead: SYSTEM_AS_USER }),
                     LateSystem::NotPlain => return Ok(None),

@@ -26,13 +26,27 @@ pub(super) enum LateSystem {
     NotPlain,
 }
 
+/// What the edits have led to.
+pub(super) struct Repaired {
+    pub(super) late_system: LateSystem,
+    /// The current turn has tool calls, and none of the thinking that led to them.
+    pub(super) lacks_thinking: bool,
+}
+
 /// Edits the list of messages at `messages`.
-pub(super) fn repair(body: &Body, messages: Span, target: &Target<'_>, edits: &mut Edits) -> Result<LateSystem, ScanError> {
+pub(super) fn repair(body: &Body, messages: Span, target: &Target<'_>, edits: &mut Edits) -> Result<Repaired, ScanError> {
     let keeps_signed = target.reads_sealed_reasoning();
-    let mut repair =
-        Repair { body, quirks: target.quirks, keeps_signed, edits, calls: CallNames::default(), late_system: LateSystem::Unchanged };
+    let mut repair = Repair {
+        body,
+        quirks: target.quirks,
+        keeps_signed,
+        edits,
+        calls: CallNames::default(),
+        late_system: LateSystem::Unchanged,
+        turn: Turn::default(),
+    };
     repair.retain(messages, Repair::message)?;
-    Ok(repair.late_system)
+    Ok(Repaired { late_system: repair.late_system, lacks_thinking: repair.turn.has_calls && !repair.turn.has_thinking })
 }
 
 struct Repair<'a> {
@@ -42,6 +56,14 @@ struct Repair<'a> {
     edits: &'a mut Edits,
     calls: CallNames,
     late_system: LateSystem,
+    turn: Turn,
+}
+
+/// What the assistant has kept since the user last sent more than results.
+#[derive(Default)]
+struct Turn {
+    has_calls: bool,
+    has_thinking: bool,
 }
 
 impl<'a> Repair<'a> {
@@ -86,6 +108,10 @@ impl<'a> Repair<'a> {
                 self.retain(blocks, Self::assistant_block)
             }
             ("user", Some(blocks)) if self.quirks.strict_history => self.retain(blocks, Self::user_block).map(|_| true),
+            ("user", _) => {
+                self.turn = Turn::default();
+                Ok(true)
+            }
             _ => Ok(true),
         }
     }
@@ -94,13 +120,18 @@ impl<'a> Repair<'a> {
         let block = self.body.fields(at)?;
         let is_strict = self.quirks.strict_history;
         Ok(match self.string(&block, "type").map(|(_, kind)| kind.inner()) {
-            Some("thinking" | "redacted_thinking") => match self.string(&block, "signature").or_else(|| self.string(&block, "data")) {
-                Some((_, signature)) if !signature.is_empty() => self.keeps_signed && !seal::is_marked(signature.inner()),
-                // Copies of this API sign nothing, and need their thinking back.
-                _ => !is_strict,
-            },
+            Some("thinking" | "redacted_thinking") => {
+                let is_kept = match self.string(&block, "signature").or_else(|| self.string(&block, "data")) {
+                    Some((_, signature)) if !signature.is_empty() => self.keeps_signed && !seal::is_marked(signature.inner()),
+                    // Copies of this API sign nothing, and need their thinking back.
+                    _ => !is_strict,
+                };
+                self.turn.has_thinking |= is_kept;
+                is_kept
+            }
             Some("text") if is_strict => !self.string(&block, "text").is_some_and(|(_, text)| text.is_blank()),
             Some("tool_use") if is_strict => {
+                self.turn.has_calls = true;
                 if let Some((span, id)) = self.string(&block, "id") {
                     let id = id.decode();
                     let accepted = self.calls.of_call(&id);
@@ -117,6 +148,8 @@ impl<'a> Repair<'a> {
             let id = id.decode();
             let accepted = self.calls.of_result(&id);
             self.rename(span, &id, &accepted);
+        } else {
+            self.turn = Turn::default();
         }
         Ok(true)
     }
