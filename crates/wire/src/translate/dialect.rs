@@ -105,7 +105,7 @@ fn encode_chat(call: &ChatCall, lost: Option<&Untranslatable>, target: &Target<'
     }
     .map_err(|error| in_words_of(call.api(), error))?;
     if let Some(lost) = lost {
-        required_tool::check(call, lost, &request).map_err(|error| in_words_of(call.api(), error))?;
+        required_tool::check(call, lost, &mut request).map_err(|error| in_words_of(call.api(), error))?;
     }
     if with_images.is_some() {
         request

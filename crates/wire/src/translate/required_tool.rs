@@ -6,16 +6,20 @@ use tidegate_json::scan::Checked;
 
 use crate::model::{
     call::{ChatCall, Untranslatable},
+    change::Change,
     error::RequestError,
     field::Field,
     target::UpstreamRequest,
 };
 
 /// `request` was written for `call`, which is a translation that has `lost` something of the original.
-pub(super) fn check(call: &ChatCall, lost: &Untranslatable, request: &UpstreamRequest) -> Result<(), RequestError> {
+pub(super) fn check(call: &ChatCall, lost: &Untranslatable, request: &mut UpstreamRequest) -> Result<(), RequestError> {
     let Some(choice) = call.raw(Field::ToolChoice).filter(|choice| !matches!(*choice, "\"auto\"" | "\"none\"")) else { return Ok(()) };
     let has_search = call.raw(Field::WebSearchOptions).is_some();
     let is_search_dropped = request.dropped.contains(&Field::WebSearchOptions.name());
+    if has_search && !is_search_dropped && !call.has_tools() {
+        request.changed.push(Change { field: Field::ToolChoice.name(), instead: "the search is offered, and not enforced" });
+    }
     if !is_search_dropped && !lost.fields.contains(&Field::Tools.name()) {
         return Ok(());
     }

@@ -304,3 +304,9 @@ def test_model_lists_give_the_input_limit(gateway):
     headers = {**gateway.edge.headers, "anthropic-version": "2023-06-01"}
     model = harness.exchange(urllib.request.Request(f"{gateway.edge.url}/v1/models/openai/gpt-5.4-mini", headers=headers)).json()
     assert model["max_input_tokens"] == 272_000
+
+
+@pytest.mark.parametrize(("choice", "is_reported"), [({"type": "tool", "name": "web_search"}, True), ({"type": "auto"}, False)])
+def test_a_forced_search_that_is_only_offered_is_reported(gateway, choice, is_reported):
+    answer = messages(gateway, GEMINI, candidate(), tools=[{"type": "web_search_20250305", "name": "web_search"}], tool_choice=choice)
+    assert (answer.status, "tool_choice" in (answer.headers["x-tidegate-changed"] or "")) == (200, is_reported)
