@@ -134,7 +134,7 @@ impl<'a> Context<'a> {
 
     /// A value that is no secret. Tidegate has references for secrets only, so a variable is read now.
     fn text(&self, node: &'a Node) -> Result<&'a str, String> {
-        let text = node.text().ok_or_else(|| format!("`{}` is {}, and should be one value", self.name_of(node), node.kind()))?;
+        let text = node.text().ok_or_else(|| format!("`{}` is {}, and should be one value", self.name_of(node), node.kind()))?.trim();
         let Some(name) = text.strip_prefix(REFERENCE) else { return Ok(text) };
         self.variable(name).ok_or_else(|| format!("`{}` needs the variable {name}: set it and import again", self.name_of(node)))
     }
@@ -156,7 +156,7 @@ impl<'a> Context<'a> {
 
     /// The reference to a secret. A literal secret gets a variable, which the operator has to set.
     fn secret(&self, node: &'a Node) -> Result<String, String> {
-        let text = node.text().ok_or_else(|| format!("`{}` is {}, and should be a text", self.name_of(node), node.kind()))?;
+        let text = node.text().ok_or_else(|| format!("`{}` is {}, and should be a text", self.name_of(node), node.kind()))?.trim();
         if let Some(name) = text.strip_prefix(REFERENCE) {
             return Ok(format!("env:{name}"));
         }

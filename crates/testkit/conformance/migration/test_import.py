@@ -494,7 +494,9 @@ def test_a_standby_serves_only_when_the_first_choice_fails(world):
     dear = f"{own}, input_cost_per_token: 1e-5, output_cost_per_token: 1e-5"
     standbys = [f"model: openai/unordered, {own}", f"model: openai/second, {dear}, order: '20 '"]
     for first, serves in [("first", "first"), ("always-down", "second")]:
-        result, _ = world.imported(deployments(*standbys, f"model: openai/{first}, {dear}, order: 10", rest="router_settings: {num_retries: 0}"))
+        result, _ = world.imported(
+            deployments(*standbys, f"model: openai/{first}, {dear}, order: 10", rest="router_settings: {num_retries: 0}")
+        )
         assert [endpoint.get("standby", 0) for endpoint in result["endpoints"]] == [2, 1, 0]
         with serving(world.result, world.environment) as url:
             for number in range(10):
@@ -505,7 +507,13 @@ def test_a_standby_serves_only_when_the_first_choice_fails(world):
 
 @pytest.mark.parametrize(
     ("types", "is_cached"),
-    [("[embedding, aembedding, arerank]", False), ("[]", False), ("[acompletion]", True), ("'aembedding, acompletion'", True), ("null", True)],
+    [
+        ("[embedding, aembedding, arerank]", False),
+        ("[]", False),
+        ("[acompletion]", True),
+        ("'aembedding, acompletion'", True),
+        ("null", True),
+    ],
 )
 def test_chat_is_cached_only_where_it_was(world, types, is_cached):
     result, findings = world.imported(MODEL + f"litellm_settings: {{cache: true, cache_params: {{supported_call_types: {types}}}}}\n")
@@ -529,5 +537,18 @@ def test_chat_is_cached_only_where_it_was(world, types, is_cached):
     ],
 )
 def test_a_model_without_a_mode_keeps_its_kind(world, name, model, kind):
-    result, _ = world.imported(f"model_list: [{{model_name: {name}, litellm_params: {{api_base: 'http://gpu/v1', model: openai/{model}}}}}]")
+    result, _ = world.imported(
+        f"model_list: [{{model_name: {name}, litellm_params: {{api_base: 'http://gpu/v1', model: openai/{model}}}}}]"
+    )
     assert [one.get("output_modalities") for one in result["models"].values()] == [kind and [kind]]
+
+
+def test_a_space_after_a_value_changes_nothing(world):
+    def config(space):
+        values = {"model": "openai/gpt-4o", "api_base": "https://llm.example.org/v1", "api_key": "os.environ/OPENAI_API_KEY"}
+        deployment = {"litellm_params": {name: value + space for name, value in values.items()}, "model_info": {"mode": "chat" + space}}
+        return yaml.safe_dump({"model_list": [{"model_name": "chat", **deployment}]})
+
+    clean, _ = world.imported(config(""))
+    world.result.unlink()
+    assert world.imported(config(" "))[0] == clean
