@@ -115,6 +115,8 @@ async fn compressed_bodies_are_read_or_rejected() {
 #[tokio::test]
 async fn an_empty_response_costs_nothing() {
     let mut empty = raw::completion("");
+    // After a normal stop it would be a failed attempt.
+    empty["choices"][0]["finish_reason"] = json!("length");
     empty["usage"] = json!({ "prompt_tokens": 1_000, "completion_tokens": 0, "total_tokens": 1_000 });
     let canned = Canned::start("200 OK", &empty.to_string()).await;
     let mesh = Topology::new().provider("a", |provider| provider.served_by(&canned)).start().await;
