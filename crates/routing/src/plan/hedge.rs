@@ -43,7 +43,7 @@ impl Plan {
         {
             return None;
         }
-        self.start_beside(Beside { endpoint: first, provider, model: None, may_repeat: false }, snapshot, health, now)
+        self.start_beside(Beside { endpoint: first, provider, model: None, may_repeat: false, takes_paused: false }, snapshot, health, now)
     }
 }
 

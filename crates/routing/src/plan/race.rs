@@ -8,7 +8,7 @@ use super::watch::Watch;
 use super::{AttemptPlan, Candidate, CandidateState, Fallbacks, Next, Plan};
 use crate::gate::Gate;
 use crate::record::Considered;
-use crate::{AttemptEnd, EndpointIndex, Health, LimitScope, ProviderIndex, ReasoningEffort, Settings, Snapshot, Timestamp};
+use crate::{AttemptEnd, BlockReason, EndpointIndex, Health, LimitScope, ProviderIndex, ReasoningEffort, Settings, Snapshot, Timestamp};
 
 /// The races of one request.
 #[derive(Clone, Copy, Debug, Default)]
@@ -56,17 +56,24 @@ pub(super) struct Beside {
     pub(super) model: Option<u8>,
     /// Whether the same provider may get the second attempt.
     pub(super) may_repeat: bool,
+    /// The first attempt may be lost, so an endpoint that has asked for a pause is the better place.
+    pub(super) takes_paused: bool,
 }
 
 impl Beside {
-    /// Leaves the healthy endpoints of other providers, or else those of the same one, or else the same endpoint.
+    /// Leaves the healthy endpoints of other providers, or else those of the same one, or else paused ones, or else the same endpoint.
     #[cold]
     pub(super) fn narrow(self, considered: &mut [Considered]) {
         let closeness = |one: &Considered| match one.gate {
             _ if self.model.is_some_and(|model| model != one.model) => None,
             Gate::Open if one.provider != self.provider => Some(0),
             Gate::Open if one.endpoint != self.endpoint => Some(1),
-            _ => (one.endpoint == self.endpoint && self.may_repeat).then_some(2),
+            Gate::Blocked { reason: BlockReason::RateLimited, .. } | Gate::BackingOff { .. }
+                if self.takes_paused && !one.silent && one.endpoint != self.endpoint =>
+            {
+                Some(2)
+            }
+            _ => (one.endpoint == self.endpoint && self.may_repeat).then_some(3),
         };
         let best = considered.iter().filter_map(closeness).min();
         considered.iter_mut().filter(|one| best.is_none() || closeness(one) != best).for_each(|one| one.gate = Gate::Tried);
@@ -113,7 +120,13 @@ impl Plan {
         let is_lost = is_down && self.has_recovered(attempt.endpoint, watch.since, health, now);
         let may_repeat = may_repeat && !is_held && (!self.intent.needs.buffered || is_lost);
         let model = self.candidates.iter().find(|one| one.endpoint == attempt.endpoint && !is_failing).map(|one| one.model);
-        let beside = Beside { endpoint: attempt.endpoint, provider: snapshot.endpoint(attempt.endpoint).provider(), model, may_repeat };
+        let beside = Beside {
+            endpoint: attempt.endpoint,
+            provider: snapshot.endpoint(attempt.endpoint).provider(),
+            model,
+            may_repeat,
+            takes_paused: is_down,
+        };
         if is_down || is_held {
             self.reopen_alive();
             self.reopen_recovered(health, now);

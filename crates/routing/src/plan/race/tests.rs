@@ -256,6 +256,25 @@ fn a_request_at_a_silent_endpoint_is_raced_where_it_got_errors_a_few_times() {
 }
 
 #[test]
+fn only_an_attempt_that_may_be_lost_is_raced_at_an_endpoint_that_has_asked_for_a_pause() {
+    for (end, is_suspect) in [(AttemptEnd::RateLimited, true), (AttemptEnd::Overloaded, true), (AttemptEnd::RateLimited, false)] {
+        let world = with_early_heads();
+        let (mut other, attempt) = start(&world, intent(&world, 2, r#"{"order":["b"]}"#));
+        let paused = crate::AttemptOutcome { retry_after: Some(30 * SECOND), ..crate::testing::outcome(end) };
+        other.ended(&world.snapshot, &world.health, &attempt, &paused, world.now);
+
+        let (mut plan, first) = start(&world, intent(&world, 1, ORDERED));
+        if is_suspect {
+            world.health.suspect_attempts(first.endpoint, world.now, Timestamp::default());
+        }
+        let now = world.now + 9 * SECOND;
+        plan.check(&world.snapshot, &world.health, &first, Progress::Waiting, now);
+        let second = plan.race(&world.snapshot, &world.health, &first, false, now);
+        assert_eq!(second.map(|second| world.name(second.endpoint)), is_suspect.then_some("b"), "{end:?}");
+    }
+}
+
+#[test]
 fn a_second_attempt_that_may_be_lost_too_makes_room_for_a_third_endpoint() {
     for (endpoints, makes_room) in [(&["a", "b", "c"][..], true), (&["a", "b"], false)] {
         let world = World::new(endpoints.iter().map(|name| endpoint(name, 1_000)).collect());
