@@ -122,7 +122,7 @@ pub struct Needs {
     pub effort: ReasoningEffort,
     /// The provider runs tools for it, whose effects a second attempt would repeat.
     pub has_server_tools: bool,
-    /// A second attempt costs next to nothing, and no thinking explains a long wait: a few texts to embed, rerank or moderate.
+    /// A second attempt costs next to nothing, and no thinking explains a long wait: texts to embed, rerank or moderate.
     pub is_cheap: bool,
     /// It is a turn of a conversation, whose later turns read its prompt from the cache.
     pub reuses_prompt: bool,

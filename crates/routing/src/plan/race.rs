@@ -266,7 +266,8 @@ impl Plan {
             return None;
         }
         let usual = watch.baseline.map_or(Duration::ZERO, |usual| seconds(usual.p95 * OVERDUE_FACTOR));
-        Some(usual.max(snapshot.settings().first_token_timeout_least))
+        let for_size = Duration::from_secs((needs.prompt_tokens / CHEAP_TOKENS_PER_SECOND).into());
+        Some(usual.max(snapshot.settings().first_token_timeout_least + for_size))
     }
 
     /// How long an overdue attempt runs alone. The more its silence could be work, the more evidence it takes.
@@ -322,6 +323,8 @@ const LONG_RESPONSE: Duration = Duration::from_secs(360);
 const LONG_THOUGHT: Duration = Duration::from_secs(420);
 /// A provider whose overdue attempt has succeeded this recently may only be slow.
 const STILL_SLOW: Duration = Duration::from_secs(30);
+/// A long list to embed gets a second more for so many tokens.
+const CHEAP_TOKENS_PER_SECOND: u32 = 32_000;
 const FEW_CANARIES: f64 = 5.0;
 const LEAST_FAILURES: f64 = 2.0;
 

@@ -364,5 +364,5 @@ fn no_route(request: &ModelRequest<'_>, why: NoRoute) -> EdgeError {
 const USUAL_OUTPUT: u32 = 400;
 /// The tokens of a large image, or of the transcript of 20 minutes.
 const SLOW_OUTPUT: u32 = 4_000;
-/// About 16,000 tokens, which cost $0.002 at a large embedding model.
-const CHEAP_BYTES: usize = 64 << 10;
+/// About 260,000 tokens, which cost $0.03 at a large embedding model. OpenAI takes little more in one request.
+const CHEAP_BYTES: usize = 1 << 20;

@@ -275,6 +275,17 @@ fn only_an_attempt_that_may_be_lost_is_raced_at_an_endpoint_that_has_asked_for_a
 }
 
 #[test]
+fn a_long_list_to_embed_gets_more_time_before_its_race() {
+    for (prompt_tokens, expected) in [(25_000, 5), (250_000, 12)] {
+        let world = World::new(["a", "b"].map(|name| crate::EndpointSpec { context_length: 300_000, ..endpoint(name, 1_000) }).into());
+        let needs = crate::Needs { is_cheap: true, buffered: true, prompt_tokens, ..crate::Needs::default() };
+        let (mut plan, first) = start(&world, Intent { needs, ..intent(&world, 1, ORDERED) });
+        let is_raced = |second: &u32| plan.race(&world.snapshot, &world.health, &first, true, world.now + *second * SECOND).is_some();
+        assert_eq!((1..60).find(is_raced), Some(expected));
+    }
+}
+
+#[test]
 fn a_second_attempt_that_may_be_lost_too_makes_room_for_a_third_endpoint() {
     for (endpoints, makes_room) in [(&["a", "b", "c"][..], true), (&["a", "b"], false)] {
         let world = World::new(endpoints.iter().map(|name| endpoint(name, 1_000)).collect());
