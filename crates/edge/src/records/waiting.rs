@@ -33,6 +33,11 @@ impl Waits {
         Listed { waits: self.clone(), id: Arc::clone(id) }
     }
 
+    /// How many wait for a model at the provider with this display name.
+    pub(crate) fn count(&self, model: &str, provider: &str) -> u64 {
+        self.0.lock().values().filter(|wait| *wait.model == *model && wait.provider == provider).count() as u64
+    }
+
     pub(crate) fn list(&self, query: &FailureQuery, region: &str, now: Timestamp) -> WaitingRequests {
         let all = self.0.lock();
         let requests = all.iter().filter(|(_, wait)| wait.client.matches(query)).map(|(id, wait)| WaitingRequest {

@@ -194,8 +194,9 @@ impl Shared {
             let seems_hung = || state.health.silent_since(index, now).is_some_and(|since| now.since(since) >= HUNG_AFTER);
             if status.reason == Some(StateReason::NotResponding) || (status.state == ObservedState::Unknown && seems_hung()) {
                 let outcomes = all.entry(target.model.to_string()).or_default();
-                outcomes.waiting += u64::from(state.health.endpoint_view(index, now).in_flight);
-                outcomes.silent_providers.insert(target.provider.name.to_string());
+                if outcomes.silent_providers.insert(target.provider.name.to_string()) {
+                    outcomes.waiting += self.records.waits.count(&target.model, &target.provider.name);
+                }
             }
         }
         all.into_iter().map(|(model, outcomes)| ModelOutcomes { region: self.region.to_string(), model, ..outcomes }).collect()
