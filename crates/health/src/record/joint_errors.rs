@@ -77,8 +77,16 @@ impl JointErrors {
 
     /// Why a provider's failure in a recent second is not held against it, if it is not.
     pub(crate) fn at(&self, provider: &str, second: u64) -> Option<&Diagnosis> {
-        let covers = |episode: &&Episode| (episode.time.start..episode.time.end.saturating_add(RECOVERY)).contains(&second);
-        self.0.iter().rev().filter(covers).find_map(|episode| episode.diagnosis(provider))
+        self.covering(second).find_map(|episode| episode.diagnosis(provider))
+    }
+
+    /// The same, whatever other regions show. They are told this, or each would take the others' failures for the vendor's.
+    pub(crate) fn seen_at(&self, provider: &str, second: u64) -> Option<&Diagnosis> {
+        self.covering(second).find_map(|episode| Some(&episode.providers.get(provider)?.diagnosis))
+    }
+
+    fn covering(&self, second: u64) -> impl Iterator<Item = &Episode> {
+        self.0.iter().rev().filter(move |episode| (episode.time.start..episode.time.end.saturating_add(RECOVERY)).contains(&second))
     }
 
     pub(crate) fn has_hit(&self, provider: &str) -> bool {

@@ -201,7 +201,8 @@ impl Recorder {
     pub fn diagnoses(&self) -> Vec<Diagnosis> {
         let now = self.reach.reaches_nothing().then_some(self.updated);
         let of_provider = |(slug, provider): &(String, ProviderRecord)| {
-            self.reach.at(slug, now.or_else(|| provider.endpoints.values().filter_map(EndpointRecord::last_failure).max())?)
+            let second = now.or_else(|| provider.endpoints.values().filter_map(EndpointRecord::last_failure).max())?;
+            self.reach.at(slug, second).or_else(|| self.reach.joint_errors.seen_at(slug, second))
         };
         self.providers.values().filter_map(of_provider).cloned().collect()
     }

@@ -145,6 +145,9 @@ fn errors(faults: [Range<u64>; 3], vendors: [&str; 3], elsewhere: Option<&Region
         let is_checked = faults.iter().any(|fault| (fault.start + 2..fault.end + 2).contains(&now));
         let checks = if is_checked { SLUGS.into_iter().zip(vendors).map(check).collect() } else { Vec::new() };
         recorder.set_checks(checks, &Vec::from_iter(elsewhere), EPOCH + now);
+        if elsewhere.is_some() && now == 130 {
+            assert_eq!(recorder.diagnoses().len(), 3, "other regions must hear of all, also of one that is down there");
+        }
         let configured = |(id, provider)| {
             let is_down_elsewhere = id == 0 && elsewhere.is_some() && faults[0].contains(&now);
             Configured { id: EndpointId(id), name: provider, provider, is_down_elsewhere, ..Configured::default() }
