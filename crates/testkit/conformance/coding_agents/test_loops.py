@@ -7,16 +7,15 @@ import os
 import subprocess
 from pathlib import Path
 
-import pytest
-
 import agents
+import pytest
 import signing_vendors
 
 PROGRAMS = {"claude": f"@anthropic-ai/claude-code-{agents.SYSTEM}/claude", "codex": ".bin/codex"}
 LISTENER = {"listeners": [{"address": f"127.0.0.1:{agents.EDGE}"}]}
 ALLOWED, FORBIDDEN = "loops/messages-messages", "loops/responses-responses"
 # How each one gets its credential and sends its requests. A command for the credential is what a sign-in uses.
-WAYS = ["claude", "claude-helper", "codex", "codex-helper", "codex-websocket"]
+WAYS = ["claude", "claude-helper", "codex", "codex-helper", "codex-websocket", "codex-embedded"]
 
 assert os.environ.get("TIDEGATE_LOOPBACK_ONLY"), "agents run only in a network namespace: use `bash .ci/test agents`"
 
@@ -34,6 +33,8 @@ def ask(way, edge, home, model, prompt, seconds):
     if way == "codex-helper":
         file = home / ".codex/config.toml"
         file.write_text(file.read_text().replace('env_key = "TIDEGATE_KEY"', f'auth = {{ command = "echo", args = ["{edge.key}"] }}'))
+    if way == "codex-embedded":
+        variables["CODEX_INTERNAL_ORIGINATOR_OVERRIDE"] = "editor"
     variables |= {"HOME": str(home), "PATH": os.environ["PATH"], "NO_COLOR": "1"}
     output = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, "text": True}
     return subprocess.run(command, input=prompt, cwd=home, env=variables, timeout=seconds, check=False, **output)

@@ -9,10 +9,13 @@ use tidegate_http::Fields;
 
 use crate::net::reply::Reply;
 
-/// Whether a request is from one of them.
+/// Whether a request is from one of them. Programs that embed Codex put their own name into its `User-Agent`.
 pub(super) fn is_agent(fields: &Fields) -> bool {
     let begins_with = |agent: &[u8], start: &str| agent.get(..start.len()).is_some_and(|own| own.eq_ignore_ascii_case(start.as_bytes()));
-    fields.get("user-agent").is_some_and(|agent| begins_with(agent, "claude-cli/") || begins_with(agent, "codex"))
+    fields.iter().any(|(name, value)| match name {
+        b"user-agent" => begins_with(value, "claude-cli/") || begins_with(value, "codex"),
+        _ => name.starts_with(b"x-codex-"),
+    })
 }
 
 /// Both show the message of a 400 at once. The body, the records and the metrics keep the usual status.
