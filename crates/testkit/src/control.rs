@@ -41,6 +41,8 @@ pub struct ControlNode {
     alone: Alone,
     published: Published,
     serving: Mutex<Option<Serving>>,
+    /// Holds the port while the node is dead, and refuses connections. Another test could take it otherwise.
+    reserved: Mutex<Option<tokio::net::TcpSocket>>,
     address: SocketAddr,
     limits: SyncLimits,
     region: String,
@@ -131,6 +133,7 @@ impl ControlNode {
             alone,
             published,
             serving: Mutex::new(None),
+            reserved: Mutex::new(None),
             address,
             limits,
             region: region.to_owned(),
@@ -225,6 +228,10 @@ impl ControlNode {
         if let Some(Serving { tasks, stop, .. }) = serving {
             stop.request();
             let _ = tasks.close(Duration::ZERO).await;
+            let socket = tokio::net::TcpSocket::new_v4().expect("a socket");
+            socket.set_reuseaddr(true).expect("a socket of ours");
+            until(|| socket.bind(self.address).ok()).await;
+            *self.reserved.lock() = Some(socket);
         }
     }
 
@@ -237,6 +244,7 @@ impl ControlNode {
 
     /// Serves again, at the same address.
     pub async fn revive(&self) {
+        self.reserved.lock().take();
         let socket = crate::control::until(|| std::net::TcpListener::bind(self.address).ok()).await;
         self.serve(socket);
     }
