@@ -120,6 +120,9 @@ def test_a_thinking_budget_pauses_for_a_turn_whose_reasoning_was_signed_elsewher
         user([{"type": "tool_result", "tool_use_id": "toolu_1", "content": "tide"}]),
         *([{"role": "assistant", "content": "Done."}, user("More")] if asks_again else []),
     ]
-    tools = [{"name": "read", "input_schema": {"type": "object"}}]
-    answer = ask(gateway, respond, messages=turns, tools=tools, max_tokens=4000, thinking={"type": "enabled", "budget_tokens": 2000})
-    assert (answer.status, gateway.sent.get("thinking", {}).get("type") == "enabled") == (200, thinks)
+    tools = [{"name": "read", "input_schema": {"type": "object"}}, {"type": "bash_20250124", "name": "bash"}]
+    clearing = {"edits": [{"type": "clear_thinking_20251015"}]}
+    thinking = {"thinking": {"type": "enabled", "budget_tokens": 2000}, "context_management": clearing}
+    answer = ask(gateway, respond, messages=turns, tools=tools, max_tokens=4000, **thinking)
+    assert (answer.status, gateway.sent["tools"]) == (200, tools)
+    assert {name: gateway.sent[name] for name in thinking if name in gateway.sent} == (thinking if thinks else {})

@@ -65,20 +65,14 @@ pub(super) fn drop(
     // Microsoft Foundry has all other flags.
     let lacks = |flag: &str| if api == CloudApi::None { flag == CACHE_SCOPE } else { !cloud::accepted(api).any(|known| known == flag) };
     let mut dropped = Vec::new();
-    for (field, is_removed) in fields.iter().zip(removed).filter(|(_, is_removed)| !**is_removed) {
+    for (field, is_removed) in fields.iter().zip(&mut *removed).filter(|(_, is_removed)| !**is_removed) {
         if let Some((name, _)) = TOP_LEVEL.iter().find(|(name, flag)| field.key.is(body, name) && lacks(flag)) {
             dropped.push(*name);
             *is_removed = true;
-        } else if api == CloudApi::BedrockInvoke
-            && field.key.is(body, CONTEXT)
-            && let Some(rest) = without_thinking_edits(field.value.text(body))
-        {
-            dropped.push("context_management.edits");
-            *is_removed = rest.is_empty();
-            if !rest.is_empty() {
-                edits.replace(field.value, format!("{{\"edits\":[{rest}]}}"));
-            }
         }
+    }
+    if api == CloudApi::BedrockInvoke && drop_thinking_edits(body, fields, removed, edits) {
+        dropped.push("context_management.edits");
     }
     for (reported, _, paths) in NESTED.into_iter().filter(|(_, flag, _)| lacks(flag)) {
         let name = reported.rsplit('.').next().unwrap_or_default();
@@ -94,7 +88,22 @@ pub(super) fn drop(
     Ok(dropped.into_iter().map(|field| Change { field, instead: LEFT_OUT }).collect())
 }
 
-/// The other edits with commas between them, if there is one that clears thinking. InvokeModel rejects that, and Claude Code always sends it.
+/// Removes the edit of `context_management` that clears thinking, and returns whether there was one. Claude Code always sends it. InvokeModel
+/// rejects it, and so does every host if the model does not think.
+pub(super) fn drop_thinking_edits(body: &Body, fields: &[JsonField], removed: &mut [bool], edits: &mut Edits) -> bool {
+    let Some((field, is_removed)) = fields.iter().zip(removed).find(|(field, is_removed)| !**is_removed && field.key.is(body, CONTEXT))
+    else {
+        return false;
+    };
+    let Some(rest) = without_thinking_edits(field.value.text(body)) else { return false };
+    *is_removed = rest.is_empty();
+    if !rest.is_empty() {
+        edits.replace(field.value, format!("{{\"edits\":[{rest}]}}"));
+    }
+    true
+}
+
+/// The other edits with commas between them, if there is one that clears thinking.
 fn without_thinking_edits(context: &str) -> Option<String> {
     let clears_thinking = |edit: &Checked<'_>| edit.pick(["type"])[0].text().is_some_and(|kind| kind.starts_with("clear_thinking"));
     let edits = || Checked::alone(context).pick(["edits"])[0].items();

@@ -21,8 +21,9 @@ use super::{
 use crate::{
     model::{
         api::Api,
-        call::{RequestFacts, Source, fields, remove},
+        call::{JsonField, RequestFacts, Source, fields, remove},
         change::{Change, SYSTEM_AS_USER},
+        cloud::CloudApi,
         completion::Completion,
         delta::End,
         error::RequestError,
@@ -74,6 +75,7 @@ pub(crate) fn encode(
         || !target.reads_sealed_reasoning()
         || (history.may_have_foreign_blocks && quirks.strict_history)
         || (history.may_have_system_message && !quirks.late_system);
+    let mut lacks_thinking = false;
     let mut removed: SmallVec<bool, 32> = SmallVec::with_capacity(source.fields.len());
     for json_field in &source.fields {
         let name = json_field.key.decode(body);
@@ -111,12 +113,7 @@ pub(crate) fn encode(
             "messages" if needs_repair => {
                 let repaired = history::repair(body, json_field.value, target, &mut edits);
                 let repaired = repaired.map_err(|error| RequestError::invalid("messages", error.to_string()))?;
-                // With a budget, such a turn is rejected. The translation pauses the thinking until the next one.
-                if repaired.lacks_thinking
-                    && source.fields.iter().any(|field| field.key.is(body, "thinking") && budget(field.value.of(body)) > 0)
-                {
-                    return Ok(None);
-                }
+                lacks_thinking = repaired.lacks_thinking;
                 match repaired.late_system {
                     LateSystem::Unchanged => {}
                     LateSystem::AsUser => changed.push(Change { field: "messages", instead: SYSTEM_AS_USER }),
@@ -130,6 +127,15 @@ pub(crate) fn encode(
             // The thinking budget must stay below the output limit.
             "thinking" if lowered.is_some_and(|limit| budget(json_field.value.of(body)) >= limit.into()) => return Ok(None),
             _ => {}
+        }
+    }
+    // With a budget, a turn of tool calls is rejected unless it begins with thinking. So the model does not think until the next one.
+    let has_budget = |field: &JsonField| field.key.is(body, "thinking") && budget(field.value.of(body)) > 0;
+    if lacks_thinking && let Some(at) = source.fields.iter().position(has_budget) {
+        removed[at] = true;
+        changed.push(Change { field: "thinking", instead: "paused for this turn, whose earlier thinking this provider cannot read" });
+        if quirks.cloud_api != CloudApi::BedrockInvoke {
+            beta_fields::drop_thinking_edits(body, &source.fields, &mut removed, &mut edits);
         }
     }
     let keeps_thinking = ["thinking", "output_config"].iter().all(|name| !quirks.rejects(name, || call.thinking()));
