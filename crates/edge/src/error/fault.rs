@@ -136,7 +136,9 @@ impl Fault {
         let headers = &mut reply.headers;
         let helps = if self.waiting_helps() { "true" } else { "false" };
         headers.insert(HeaderName::from_static("x-should-retry"), HeaderValue::from_static(helps));
-        if let Some(wait) = self.shown_wait() {
+        // Codex would sleep until the budget's reset, and a proxy may have removed the headers by which it is recognized.
+        let hides_wait = api == Api::Responses && status == StatusCode::PAYMENT_REQUIRED;
+        if let Some(wait) = self.shown_wait().filter(|_| !hides_wait) {
             let millis = u64::try_from(wait.as_millis()).unwrap_or(u64::MAX);
             headers.insert(RETRY_AFTER, HeaderValue::from(millis.div_ceil(1000)));
             headers.insert(HeaderName::from_static("retry-after-ms"), HeaderValue::from(millis));

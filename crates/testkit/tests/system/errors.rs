@@ -119,6 +119,10 @@ async fn coding_agents_get_400_for_what_no_retry_changes() {
             assert_eq!((response.status, !response.header("retry-after").is_empty()), (status, has_wait), "{agent}, {key}");
         }
     }
+
+    let response = mesh.client().with_key("tg_poor").post("/v1/responses", &json!({ "model": "m", "input": "hello" })).await;
+    assert_eq!((response.status, response.header("retry-after")), (402, ""));
+    assert!(response.json()["error"]["metadata"]["retry_after"].is_u64(), "{}", response.text());
 }
 
 #[tokio::test]
