@@ -63,6 +63,14 @@ impl Failure {
         Self { kind: rule.means, error_type: rule.means.error_type(), raw: self.raw.filter(|_| !rule.means.is_about_account()), ..self }
     }
 
+    /// The failure of a request that names nothing in the vendor's account. A 404 that does not say what is missing is then the endpoint's.
+    #[cold]
+    #[must_use]
+    pub fn without_objects(self) -> Self {
+        let is_unexplained = self.status == Some(404) && meaning::is_about_object(&self.message.to_ascii_lowercase()).is_none();
+        if self.kind == FailureKind::NotFound && is_unexplained { Self { kind: FailureKind::ModelNotFound, ..self } } else { self }
+    }
+
     /// The message that a client may read: the upstream's if the request is wrong, our own if the upstream failed.
     pub fn public_message(&self) -> &str {
         match self.kind {

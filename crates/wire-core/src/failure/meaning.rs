@@ -291,14 +291,17 @@ impl Rule {
     }
 }
 
-/// Whether a 404 is about something that the client has named, and not about the model or the URL. The first noun that tells decides.
-fn is_about_object(message: &str) -> bool {
+/// Whether the message of a 404 is about something that the client has named, and not about the model or the URL. The first noun that tells
+/// decides. `None` if there is none.
+pub(super) fn is_about_object(message: &str) -> Option<bool> {
     const OURS: [&str; 9] = ["model", "deployment", "endpoint", "url", "route", "path", "post", "backend", "application"];
     const THE_CLIENTS: [&str; 6] = ["file", "container", "store", "skill", "item", "thread"];
     let words = message.trim_matches(|c: char| !c.is_alphabetic());
-    let is_bare = ["", "not found", "page not found", "resource not found"].contains(&words);
+    if ["", "not found", "page not found", "resource not found"].contains(&words) {
+        return Some(false);
+    }
     let mut singulars = message.split(|c: char| !c.is_alphabetic()).map(|word| word.strip_suffix('s').unwrap_or(word));
-    singulars.find(|word| OURS.contains(word) || THE_CLIENTS.contains(word)).map_or(!is_bare, |noun| THE_CLIENTS.contains(&noun))
+    singulars.find(|word| OURS.contains(word) || THE_CLIENTS.contains(word)).map(|noun| THE_CLIENTS.contains(&noun))
 }
 
 fn by_status(status: u16, message: &str) -> Meaning {
@@ -306,7 +309,7 @@ fn by_status(status: u16, message: &str) -> Meaning {
         401 => FailureKind::Unauthorized,
         402 => FailureKind::CreditExhausted,
         403 => FailureKind::Forbidden,
-        404 if is_about_object(message) => FailureKind::NotFound,
+        404 if is_about_object(message) != Some(false) => FailureKind::NotFound,
         // The gateway chooses the method, the route and the protocol, so these mean a wrong URL or proxy.
         404 | 405 | 407 | 410 | 421 | 426 => FailureKind::ModelNotFound,
         408 | 504 | 522 | 524 => FailureKind::Timeout,

@@ -157,6 +157,12 @@ impl Call {
         }
     }
 
+    /// Whether it may name something that exists in only one account of a vendor, such as a file or a container.
+    #[cold]
+    pub fn may_name_objects(&self) -> bool {
+        self.prompt().media_parts > 0 || self.loses_elsewhere() || self.tools().is_some_and(|tools| tools.has_other_kinds())
+    }
+
     /// Whether the finished response with these `facts` has failed, because it has nothing that this request could have asked for.
     #[inline]
     pub fn is_failed_as_empty(&self, facts: &Facts) -> bool {

@@ -40,7 +40,7 @@ pub(super) async fn exchange(worker: &Worker, ask: &Arc<AttemptInput>, prepared:
         .map(|limits| RateHint { remaining_ratio: limits.remaining_ratio, reset: limits.reset });
     if !head.status.is_success() {
         let names_model = ask.policy.vendor_name(target).filter(|name| name.at(target).is_some());
-        return Err(Box::pin(read_failure(head, body, target, now, rate, names_model)).await);
+        return Err(Box::pin(read_failure(head, body, &ask.call, target, now, rate, names_model)).await);
     }
     if !ask.call.stream() {
         return read_whole(shared, ask, body, prepared, rate).await;
@@ -174,6 +174,7 @@ async fn read_whole(
 async fn read_failure(
     head: ResponseHead,
     body: ResponseBody,
+    call: &Call,
     target: &Target,
     now: u64,
     rate: Option<RateHint>,
@@ -181,6 +182,9 @@ async fn read_failure(
 ) -> Box<AttemptFailure> {
     let bytes = read_up_to(body, ERROR_BYTES).await;
     let mut failure = classify(head.status.as_u16(), &*head.fields, &bytes, now).meant_by(&target.provider.info);
+    if failure.kind == FailureKind::NotFound && !call.may_name_objects() {
+        failure = failure.without_objects();
+    }
     if let Some(VendorName { name, model, .. }) = names_model.filter(|_| failure.kind == FailureKind::ModelNotFound) {
         let message = format!("The provider has no model `{name}`. Did you mean `{model}`? It says: {}", failure.message);
         failure = Failure { status: Some(400), ..seen(FailureKind::InvalidRequest, message) };

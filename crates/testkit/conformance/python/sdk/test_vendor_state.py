@@ -67,6 +67,25 @@ def test_a_missing_model_is_asked_for_once_at_each_provider(gateway):
     assert (answer.json()["error"]["availability"]["code"], len(gateway.requests)) == ("model_unavailable_upstream", 2)
 
 
+FILE = {"type": "document", "source": {"type": "file", "file_id": "file_1"}}
+
+
+@pytest.mark.parametrize(
+    ("fields", "words", "is_missing_object"),
+    [
+        ({}, "Requested entity was not found.", False),
+        ({"tools": [{"name": "look", "input_schema": {"type": "object"}}]}, "Requested entity was not found.", False),
+        ({}, "Skill not found.", True),
+        ({"container": "c1"}, "Requested entity was not found.", True),
+        ({"messages": [user([FILE])]}, "Requested entity was not found.", True),
+    ],
+)
+def test_a_404_that_names_nothing_is_the_endpoints_unless_the_request_names_an_object(gateway, fields, words, is_missing_object):
+    answer = ask(gateway, error(404, "not_found_error", words), **fields)
+    assert (answer.status, answer.json()["error"]["message"] == words) == (404, is_missing_object)
+    assert len(gateway.requests) == (4 if is_missing_object else 2)
+
+
 @pytest.mark.parametrize("thread", [{"type": "create"}, {"type": "continue", "previous_message_id": "m"}])
 def test_a_thread_gets_the_error_by_which_the_sdks_recover(gateway, thread):
     answer = ask(gateway, message(), thread=thread)
