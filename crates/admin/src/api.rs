@@ -42,5 +42,6 @@ pub use reader::*;
 pub use resources::*;
 pub use shares::*;
 pub use states::*;
+pub use tidegate_proto::header_secret;
 
 pub use crate::error_body::*;

@@ -10,7 +10,7 @@ use std::path::Path;
 use bytes::Bytes;
 use secrecy::SecretString;
 use serde_json::Value as Json;
-use tidegate_proto::Kind;
+use tidegate_proto::{Kind, header_secret};
 use tidegate_runtime::text_file;
 use tidegate_spec::catalog::{Supplied, endpoint_name};
 use tidegate_spec::document::json::{as_written, canonical, sorted};
@@ -178,6 +178,13 @@ impl ResourceFile {
         }
         if !credentials.is_empty() {
             body["credentials"] = Json::Array(credentials);
+        }
+        for header in node.get("headers").map(Node::entries).unwrap_or_default() {
+            let short = header.node.text().filter(|text| header_secret::is_reference(text));
+            if let Some(reference) = short.or_else(|| header.node.get("secret")?.text()).and_then(reference_of) {
+                let secret = self.secret(slug, &header_secret::name(&header.key), &reference, environment);
+                body["headers"][&*header.key] = serde_json::json!({ "secret": secret });
+            }
         }
         self.push(Kind::Provider, slug, sorted(body));
     }

@@ -50,7 +50,12 @@ pub fn is_for_server(path: &Path) -> bool {
     let is_sealed = |credential: &Node| credential.text().or_else(|| credential.get("secret")?.text()) == Some("sealed");
     let providers = tree.get("providers").map_or(&[][..], Node::entries);
     let is_exported = text.starts_with(EXPORTED)
-        || providers.iter().filter_map(|provider| provider.node.get("credentials")).flat_map(Node::items).any(is_sealed);
+        || providers.iter().filter_map(|provider| provider.node.get("credentials")).flat_map(Node::items).any(is_sealed)
+        || providers
+            .iter()
+            .filter_map(|provider| provider.node.get("headers"))
+            .flat_map(Node::entries)
+            .any(|header| header.node.get("secret").is_some_and(is_sealed));
     let has_clients = has("issuers") || tree.get("defaults").is_some_and(|defaults| defaults.get("anonymous").is_some());
     let has_own_console = tree.get("console").is_some_and(|console| console.get("session_key").is_none());
     !has("keys")

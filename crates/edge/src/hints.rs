@@ -6,7 +6,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::Duration;
 
-use http::HeaderValue;
+use http::{HeaderName, HeaderValue};
 use percent_encoding::percent_decode;
 use tidegate_capacity::Priority;
 use tidegate_http::{Fields, text};
@@ -32,6 +32,8 @@ pub(crate) struct Hints {
     /// What it asks of the response cache.
     pub(crate) cache: Option<Box<CacheHints>>,
     pub(crate) anthropic_beta: Option<HeaderValue>,
+    /// The headers that some provider gets from clients. Each gets only those that it names.
+    pub(crate) forwarded: Box<[(HeaderName, HeaderValue)]>,
     pub(crate) origin: Option<String>,
     pub(crate) referer: Option<String>,
     pub(crate) title: Option<String>,

@@ -29,6 +29,7 @@
 //! | `forecast` | the likely usage of a request |
 //! | `traffic` | what it shows: conversations, quirks and the quality of responses |
 //! | `provider_client` | the HTTP client for all that is not inference |
+//! | `provider_headers` | the headers of a provider whose values come from the request |
 //! | `active_config` | the configuration in use: keys and their owners, models and endpoints |
 //! | `earned` | how many requests of a client may run on their likely cost |
 //! | `capacity` | vendor limits, and the requests that wait for them |
@@ -60,6 +61,7 @@ mod metrics;
 mod pass_through;
 mod pipeline;
 mod provider_client;
+mod provider_headers;
 mod providers;
 mod records;
 mod request_list;

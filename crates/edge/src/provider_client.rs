@@ -20,6 +20,7 @@ use crate::net::io::GuardedIo;
 use crate::net::upgrade::Io;
 use crate::net::upstream::{ConnectionPool, Origin, Outgoing, ResponseBody, SegmentBody, SendError, connect_for_upgrade};
 use crate::net::websocket::{self, WebSocket};
+use crate::provider_headers::{self, Caller};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// OpenRouter's list of models, the longest, has about 1 MB.
@@ -34,6 +35,8 @@ pub(crate) struct ProviderClient<'a> {
     now: u64,
     /// Sent besides those of the provider.
     pub(crate) headers: Vec<(HeaderName, HeaderValue)>,
+    /// The request that it calls for, if there is one.
+    pub(crate) caller: Option<Caller<'a>>,
     pub(crate) timeout: Duration,
     /// [`ProviderClient::open`] calls it once it has a connection.
     pub(crate) on_sent: Option<OnSent>,
@@ -71,6 +74,7 @@ impl<'a> ProviderClient<'a> {
             credential: Credential::of(credential, &provider.info)?,
             now,
             headers: Vec::new(),
+            caller: None,
             timeout: TIMEOUT,
             on_sent: None,
         })
@@ -150,6 +154,7 @@ impl<'a> ProviderClient<'a> {
         let body = SegmentBody::new(body.into_iter().collect());
         let mut headers = [&self.provider.headers[..], &self.headers].concat();
         headers.extend(self.credential.header.clone());
+        provider_headers::add(self.provider, self.caller, &mut headers);
         if headers.iter().all(|(name, _)| name != CONTENT_TYPE) {
             headers.push((CONTENT_TYPE, HeaderValue::from_static("application/json")));
         }

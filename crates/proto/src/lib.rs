@@ -11,6 +11,7 @@ mod cluster;
 mod codegen;
 mod duration;
 mod feature_level;
+pub mod header_secret;
 mod health;
 mod ledger;
 mod overrides;

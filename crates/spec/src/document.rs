@@ -18,6 +18,7 @@ mod tree;
 mod yaml;
 
 pub use de::ReadError;
+pub(crate) use de::TEXT_OR_MAPPING;
 pub use escape::visible;
 pub(crate) use place::Place;
 pub use problem::{Finding, Problem, Report, Scope, Severity, Source};

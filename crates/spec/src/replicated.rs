@@ -8,7 +8,7 @@ use std::path::PathBuf;
 
 use secrecy::SecretString;
 use tidegate_proto::v1::{Override, OverrideAction, Resource, ResourceId};
-use tidegate_proto::{Kind, Problem};
+use tidegate_proto::{Kind, Problem, header_secret};
 use tidegate_quota::{Limit, Scope};
 
 use crate::document::{Entry, Environment, Node, Place, Report, Severity, Source, Span, Value, read_structure};
@@ -307,11 +307,17 @@ pub fn experiment(name: &str, body: &[u8]) -> Option<tidegate_quality::Experimen
     validate_body(body, |_, raw: &ExperimentConfig, _| raw.named(name))
 }
 
-/// Takes a credential from its provider. Without any that has a weight, its endpoints are drained: to remove them could reject the revision.
+/// Takes a credential from its provider, or all of them for the secret of a header.
+/// Without any that has a weight, its endpoints are drained: to remove them could reject the revision.
 fn disable(mesh: &mut MeshConfig, disabled: &Disabled) {
     let services = mesh.policies.services.iter_mut().map(|service| &mut service.provider);
     let Some(provider) = mesh.providers.iter_mut().chain(services).find(|provider| provider.info.slug == disabled.provider) else { return };
-    provider.credentials.retain(|credential| credential.name != disabled.credential);
+    if provider.credentials.iter().any(|credential| credential.name == disabled.credential) {
+        provider.credentials.retain(|credential| credential.name != disabled.credential);
+    } else if let Some(header) = header_secret::header(&disabled.credential) {
+        provider.resolved_headers.secret.retain(|(name, _)| name != header);
+        provider.credentials.clear();
+    }
     if provider.credentials.iter().all(|credential| credential.weight == 0) {
         provider.credentials = vec![CredentialConfig::new("none", None)];
         provider.identity = None;

@@ -30,8 +30,8 @@ pub use owner::{OrganisationConfig, WorkspaceConfig};
 pub use pool::{Overflow, PoolConfig};
 pub use preset::{JsonObject, PresetConfig};
 pub use provider::{
-    CredentialConfig, HttpMethod, NativeBatches, PassThrough, PassThroughRoute, ProviderConfig, ProviderTls, ProxyChoice, ServerConfig,
-    ServiceConfig, ServiceKind, TokenExchange, UpstreamHttp,
+    CredentialConfig, HeaderSource, HttpMethod, NativeBatches, PassThrough, PassThroughRoute, ProviderConfig, ProviderTls, ProxyChoice,
+    ServerConfig, ServiceConfig, ServiceKind, TokenExchange, UpstreamHttp, VariableHeader,
 };
 pub use rules::{CacheMode, Rules};
 pub use tidegate_routing::MAX_STANDBY;

@@ -5,6 +5,7 @@
 
 use serde::Deserialize;
 use serde_json::{Map, Value};
+use tidegate_proto::header_secret;
 
 use super::or_default;
 
@@ -17,6 +18,8 @@ pub struct ProviderOutline {
     pub identity: Value,
     #[serde(deserialize_with = "or_default")]
     pub credentials: Vec<Value>,
+    #[serde(deserialize_with = "or_default")]
+    pub headers: Map<String, Value>,
 }
 
 impl ProviderOutline {
@@ -24,8 +27,20 @@ impl ProviderOutline {
         Self::deserialize(spec).unwrap_or_default()
     }
 
-    /// The names of the credentials that have a stored secret.
+    /// The names of its stored secrets: those of credentials, and those of headers.
     pub fn sealed(&self) -> Vec<String> {
+        let headers = self.headers.iter().filter(|(_, value)| value["secret"] == "sealed");
+        self.sealed_credentials().into_iter().chain(headers.map(|(header, _)| header_secret::name(header))).collect()
+    }
+
+    /// The header that the secret of this name is for, as the spec spells it.
+    pub fn header_of(&self, secret: &str) -> Option<&str> {
+        let header = header_secret::header(secret)?;
+        self.headers.keys().map(String::as_str).find(|written| written.eq_ignore_ascii_case(header))
+    }
+
+    /// The names of the credentials that have a stored secret.
+    pub fn sealed_credentials(&self) -> Vec<String> {
         self.credentials.iter().map(CredentialOutline::of).filter(|one| one.secret == "sealed").map(|one| one.name).collect()
     }
 }

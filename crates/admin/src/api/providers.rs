@@ -40,8 +40,9 @@ pub struct ConnectionTests {
 }
 
 impl ConnectionTests {
-    /// Why the first call failed that did. `only` is the name of the one credential that counts.
+    /// Why the first call failed that did. `only` is the name of the one credential that counts. A secret header is in every call.
     pub fn failure(&self, only: Option<&str>) -> Option<&str> {
+        let only = only.filter(|name| tidegate_proto::header_secret::header(name).is_none());
         let mut calls = self.edges.iter().flat_map(|edge| &edge.credentials);
         calls.find(|call| call.result == TestResult::Failed && only.is_none_or(|name| call.credential == name)).map(|call| &*call.detail)
     }

@@ -29,6 +29,8 @@ impl Resolver<'_> {
     /// The reader limits the depth of the tree.
     fn visit(&mut self, key: &str, node: &mut Node) {
         match &mut node.value {
+            // Only the secret of a header is a path, even if the header is named like a setting.
+            Value::Mapping(entries) if key == "headers" => entries.entries_mut().for_each(|entry| self.visit("", &mut entry.node)),
             Value::Mapping(_) if FREE_TEXT.contains(&key) => {}
             Value::Mapping(entries) => entries.entries_mut().for_each(|entry| self.visit(&entry.key, &mut entry.node)),
             Value::Sequence(items) => items.iter_mut().for_each(|item| self.visit(key, item)),
@@ -62,4 +64,4 @@ impl Resolver<'_> {
 /// The settings whose values are paths. A secret's path begins with `file:`.
 const PATHS: [&str; 8] = ["security_file", "cert", "key", "ca", "client_ca", "directory", "extra_roots", "catalog_file"];
 /// Mappings whose names and values the operator chooses.
-const FREE_TEXT: [&str; 6] = ["headers", "models", "mappings", "deployments", "author_countries", "attributes"];
+const FREE_TEXT: [&str; 5] = ["models", "mappings", "deployments", "author_countries", "attributes"];

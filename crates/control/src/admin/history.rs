@@ -8,6 +8,7 @@ use http::StatusCode;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use tidegate_admin::api::ProviderOutline;
 use tidegate_admin::api::requests::RollbackRequest;
 use tidegate_admin::api::{
     AuditLine, AuditLineChange, AuditLog, ChangeAction, ChangedName, IdView, PlanView, RejectingEdge, RevisionDetails, RevisionHead,
@@ -239,9 +240,7 @@ fn missing_secrets(state: &State, wanted: &BTreeMap<Id, Option<Bytes>>) -> Vec<P
     let providers = wanted.iter().filter(|(id, _)| id.kind() == Some(Kind::Provider));
     let missing = providers.flat_map(|(id, body)| {
         let spec: Value = body.as_ref().and_then(|body| serde_json::from_slice(body).ok()).unwrap_or_default();
-        let credentials = spec["credentials"].as_array().cloned().unwrap_or_default();
-        let sealed = credentials.into_iter().filter(|credential| credential["secret"] == "sealed");
-        let names = sealed.filter_map(|credential| credential["name"].as_str().map(str::to_owned));
+        let names = ProviderOutline::of(&spec).sealed().into_iter();
         names.filter(move |name| state.get(Kind::Credential, &format!("{}/{name}", id.name())).is_none()).map(move |name| Problem {
             resource: Some(id.into()),
             path: "credentials".to_owned(),

@@ -62,6 +62,8 @@ pub(crate) struct RoutingState {
     pub(crate) identities: HashMap<String, Arc<Identity>>,
     /// By slug.
     pub(crate) providers: HashMap<String, Arc<Provider>>,
+    /// The headers that some provider gets from clients.
+    pub(crate) client_headers: Vec<HeaderName>,
     /// Those that are inference servers.
     pub(crate) servers: HashMap<String, Arc<Provider>>,
     /// When an announced price begins, in Unix seconds.
@@ -158,16 +160,18 @@ impl RoutingState {
         self.credentials[credential.get()].query.as_ref()
     }
 
-    /// Removes our credential from what a provider said: some repeat a key that they reject.
+    /// Removes our credential and secret headers from what a provider said: some repeat a key that they reject.
     pub(crate) fn redact(&self, endpoint: EndpointIndex, credential: CredentialIndex, failure: &mut Failure) {
-        let token = self.target(endpoint).provider.identity.as_ref().and_then(|identity| identity.latest());
+        let provider = &self.target(endpoint).provider;
+        let token = provider.identity.as_ref().and_then(|identity| identity.latest());
         let configured = self.credentials[credential.get()].secret.as_ref().map(ExposeSecret::expose_secret);
-        let Some(secret) = token.as_ref().and_then(|token| token.sent_secret()).or(configured).filter(|secret| !secret.is_empty()) else {
-            return;
-        };
-        let said = [Some(&mut failure.message), failure.provider_code.as_mut(), failure.raw.as_mut()];
-        for text in said.into_iter().flatten().filter(|text| text.contains(secret)) {
-            *text = text.replace(secret, "[redacted]");
+        let of_credential = token.as_ref().and_then(|token| token.sent_secret()).or(configured);
+        let of_headers = provider.headers.iter().filter(|(_, value)| value.is_sensitive()).filter_map(|(_, value)| value.to_str().ok());
+        for secret in of_credential.into_iter().chain(of_headers).filter(|secret| !secret.is_empty()) {
+            let said = [Some(&mut failure.message), failure.provider_code.as_mut(), failure.raw.as_mut()];
+            for text in said.into_iter().flatten().filter(|text| text.contains(secret)) {
+                *text = text.replace(secret, "[redacted]");
+            }
         }
     }
 

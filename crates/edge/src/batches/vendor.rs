@@ -17,6 +17,7 @@ use crate::active_config::state::Provider;
 use crate::files::{self, Line, StoreError};
 use crate::net::upstream::{Outgoing, ResponseBody, SegmentBody};
 use crate::pipeline::vendor_batch_terms::Access;
+use crate::provider_headers::{self, Caller};
 use crate::worker::Worker;
 
 pub(super) struct Vendor<'a> {
@@ -57,7 +58,7 @@ pub(super) struct Remote {
 
 impl<'a> Vendor<'a> {
     /// `beta` is the client's `anthropic-beta`.
-    pub(super) fn at(worker: &'a Worker, access: &Access, beta: Option<&str>) -> Self {
+    pub(super) fn at(worker: &'a Worker, access: &Access, beta: Option<&str>, caller: Option<Caller<'_>>) -> Self {
         let provider = Arc::clone(&access.provider);
         let format = if provider.info.dialect == Dialect::AnthropicMessages { Format::Anthropic } else { Format::Openai };
         let mut headers: Vec<_> = provider.headers.iter().cloned().chain(access.state.credential_header(access.credential)).collect();
@@ -65,6 +66,7 @@ impl<'a> Vendor<'a> {
             let value = value.filter(|_| format == Format::Anthropic && headers.iter().all(|(known, _)| known != name));
             headers.extend(value.and_then(|value| Some((HeaderName::from_static(name), value.try_into().ok()?))));
         }
+        provider_headers::add(&provider, caller, &mut headers);
         Self { worker, provider, headers, format }
     }
 

@@ -56,7 +56,7 @@ impl Attempt {
             account: &client.account,
             arrived,
             headers: &client.head.fields,
-            hints: hints_of(&client.head.fields, &client.account)?,
+            hints: hints_of(&client.head.fields, &client.account, &client.state)?,
             model: server.model,
             body: &message.to_json().into(),
             prompt_tokens: 0,

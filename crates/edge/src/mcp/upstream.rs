@@ -1,4 +1,4 @@
-//! One HTTP request to an MCP server. Of the client's headers, none is sent that the caller of [`send`] does not name.
+//! One HTTP request to an MCP server. Of the client's headers, none is sent that neither the caller of [`send`] nor the server's `headers` name.
 
 use std::time::Duration;
 
@@ -15,7 +15,9 @@ use crate::active_config::token_exchange::NoToken;
 use crate::net::offload::{LARGE_DOCUMENT, offload_if_large};
 use crate::net::upstream::{ResponseBody, SendError};
 use crate::pipeline::admit::Permit;
+use crate::pipeline::receive::hints_of;
 use crate::provider_client::{NotSent, OnSent, ProviderClient};
+use crate::provider_headers::Caller;
 
 /// Names and values.
 pub(super) type Headers = Vec<(String, String)>;
@@ -67,9 +69,16 @@ pub(super) async fn send_reporting(
     let failed = |end, problem: &str| Failure::of_server(&server.target, end, problem);
     let provider = &server.target.provider;
     let shared = client.shared();
+    let hints = if provider.variable_headers.is_empty() {
+        None
+    } else {
+        Some(Box::new(hints_of(&client.head.fields, &client.account, &client.state)?))
+    };
     let http_client = ProviderClient::of(&client.worker.pool, provider, &client.state.config.providers, shared.clock.unix_seconds());
     let mut http_client = http_client.ok_or_else(|| failed(AttemptEnd::Unauthorized, "has no usable credential"))?;
     http_client.on_sent = on_sent;
+    http_client.caller =
+        hints.as_deref().map(|hints| Caller { state: &client.state, principal: &client.principal, hints, request_id: &client.id });
     if let Some(message) = message.filter(|message| !message.method.is_empty()) {
         headers.push((METHOD.to_owned(), encode_header(&message.method)));
         headers.extend(message.subject().map(|name| (NAME.to_owned(), encode_header(&name))));

@@ -22,6 +22,7 @@ use crate::net::reply::Reply;
 use crate::net::request::{ConnectionInfo, Request};
 use crate::pipeline::receive::Sender;
 use crate::provider_client::ProviderClient;
+use crate::provider_headers::Caller;
 use crate::spend::quota::ReservationGuard;
 use crate::worker::Worker;
 
@@ -106,7 +107,8 @@ impl Admissible for Count<'_> {
 }
 
 /// The server's count, if it responds.
-async fn ask(_: Permit, ModelRequest { worker, state, call, .. }: &ModelRequest<'_>, server: EndpointIndex) -> Option<u64> {
+async fn ask(_: Permit, asked: &ModelRequest<'_>, server: EndpointIndex) -> Option<u64> {
+    let ModelRequest { worker, state, principal, arrived, hints, call, .. } = asked;
     let target = state.target(server);
     let upstream_model = to_raw_value(&*target.upstream_model).ok()?;
     let mut request: BTreeMap<String, &RawValue> = tidegate_json::from_slice(call.as_sent()).ok()?;
@@ -114,7 +116,8 @@ async fn ask(_: Permit, ModelRequest { worker, state, call, .. }: &ModelRequest<
     let request = serde_json::to_vec(&request).ok()?;
     let origin = &target.provider.origin;
     let now = worker.shared.clock.unix_seconds();
-    let http_client = ProviderClient::of(&worker.pool, &target.provider, &state.config.providers, now)?;
+    let mut http_client = ProviderClient::of(&worker.pool, &target.provider, &state.config.providers, now)?;
+    http_client.caller = Some(Caller { state, principal, hints, request_id: &arrived.id });
     let response = http_client.body(origin, &format!("{}/messages/count_tokens", origin.base_path), Some(request.into())).await;
     let response = response.inspect_err(|problem| tracing::debug!(problem, "tokens are estimated")).ok()?;
     tidegate_json::from_slice::<BTreeMap<String, &RawValue>>(&response).ok()?.get("input_tokens")?.get().parse().ok()

@@ -18,6 +18,7 @@ use crate::error::EdgeError;
 use crate::hints::Hints;
 use crate::net::request::{ConnectionInfo, Request, RequestBody};
 use crate::pipeline::generation::Deferral;
+use crate::provider_headers;
 use crate::worker::Worker;
 
 /// Who has sent a request.
@@ -93,7 +94,7 @@ pub(crate) async fn receive(worker: &Worker, sender: Sender<'_>, api: Api, http:
     let account = principal.charged(&state.owners).map_err(|failure| rejected(EdgeError::Auth(failure)))?;
     let place = InFlight::take(&shared.load.in_flight, places, &shared.load.memory).map_err(rejected)?;
     let came_whole = matches!(body, RequestBody::Whole(_));
-    let mut hints = hints_of(&head.fields, &account).map_err(rejected)?;
+    let mut hints = hints_of(&head.fields, &account, &state).map_err(rejected)?;
     let body = match api {
         Api::Media(kind) if kind.has_uploads() => {
             // Gemini gets images as base64, which is a copy.
@@ -118,8 +119,11 @@ pub(crate) async fn receive(worker: &Worker, sender: Sender<'_>, api: Api, http:
 
 /// What the headers of a request ask for, with the cost tags and the priority of its account.
 #[inline]
-pub(crate) fn hints_of(fields: &Fields, account: &Account) -> Result<Hints, EdgeError> {
+pub(crate) fn hints_of(fields: &Fields, account: &Account, state: &RoutingState) -> Result<Hints, EdgeError> {
     let mut hints = Hints::read(fields);
+    if !state.client_headers.is_empty() {
+        hints.forwarded = provider_headers::of_client(&state.client_headers, fields);
+    }
     if account.rules.is_some() || hints.sent_tags.is_some() || hints.sent_priority.is_some() {
         add_tags(&mut hints, account)?;
         set_priority(&mut hints, account)?;

@@ -27,6 +27,7 @@ use crate::hints::Hints;
 use crate::net::reply::Reply;
 use crate::pipeline::user::end_user;
 use crate::provider_client::{OnSent, ProviderClient};
+use crate::provider_headers::Caller;
 use crate::records::content::Captured;
 use crate::records::finished::End;
 use crate::records::times::Times;
@@ -104,9 +105,12 @@ impl Relayed {
         let Generation { worker, context, .. } = &*self.generation;
         let provider = &context.state.target(attempt.endpoint).provider;
         let now = worker.shared.clock.unix_seconds();
-        ProviderClient::with_credential(&worker.pool, provider, &context.state.config.providers, credential, now).ok_or_else(|| {
+        let http_client = ProviderClient::with_credential(&worker.pool, provider, &context.state.config.providers, credential, now);
+        let mut http_client = http_client.ok_or_else(|| {
             AttemptFailure::of(AttemptEnd::Cancelled, seen(FailureKind::Server, "the provider's credential is no longer configured"))
-        })
+        })?;
+        http_client.caller = Some(Caller::of(context));
+        Ok(http_client)
     }
 
     /// For [`ProviderClient::on_sent`] of a call that has a price. From then on it is charged also if the client leaves.

@@ -66,7 +66,7 @@ pub(super) async fn connect(client: &Arc<Client>, arrived: Arrived, mut asked: A
         let endpoint = resumed.as_ref().map(|resumed| state.endpoint_by_id(resumed.endpoint).ok_or_else(gone)).transpose()?;
         let place = InFlight::take(&shared.load.in_flight, shared.config.limits.requests_in_flight, &shared.load.memory)?;
         let granted = client.admit(Demand { model, endpoint, context_tokens: 0 }, &arrived.id).await?;
-        Ok::<_, EdgeError>((resumed, place, hints_of(&client.head.fields, &account)?, granted))
+        Ok::<_, EdgeError>((resumed, place, hints_of(&client.head.fields, &account, &client.state)?, granted))
     };
     let (resumed, place, hints, granted) = admitted.await.map_err(|error| {
         shared.rejected(&arrived, client.credential.principal(shared).ok().as_deref(), Some(&asked.model), &error);

@@ -32,7 +32,7 @@ impl Turn {
     pub(super) fn begin(client: &Client, granted: Granted, session: &AttemptPlan, session_id: &Arc<str>, prompt_tokens: u64) -> Self {
         let shared = &client.worker.shared;
         // The headers were valid when the session began.
-        let mut hints = hints_of(&client.head.fields, &granted.account).unwrap_or_default();
+        let mut hints = hints_of(&client.head.fields, &granted.account, &client.state).unwrap_or_default();
         hints.session.get_or_insert_with(|| session_id.to_string());
         let arrived = Arrived { client: client.address, ..arrive(shared, Api::Realtime) };
         let mut relayed = client.begin(granted, arrived, hints, prompt_tokens, InFlight::regardless(&shared.load.in_flight));

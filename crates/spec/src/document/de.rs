@@ -319,7 +319,10 @@ impl<'de> de::Deserializer<'de> for &'de Node {
         self.deserialize_unit(visitor)
     }
 
-    fn deserialize_newtype_struct<V: Visitor<'de>>(self, _: &'static str, visitor: V) -> Result<V::Value, ReadError> {
+    fn deserialize_newtype_struct<V: Visitor<'de>>(self, name: &'static str, visitor: V) -> Result<V::Value, ReadError> {
+        if name == TEXT_OR_MAPPING && !matches!(self.value, Value::Mapping(_)) {
+            return self.texted(visitor);
+        }
         visitor.visit_newtype_struct(self).map_err(|error| error.about(self))
     }
 
@@ -457,3 +460,6 @@ impl<'de> de::MapAccess<'de> for Entries<'de> {
         Some(self.mapping.entries().len() - self.next)
     }
 }
+
+/// The name of a newtype that is a mapping or a text. `deserialize_any` would turn the text `1.10` into a number.
+pub(crate) const TEXT_OR_MAPPING: &str = "text or mapping";

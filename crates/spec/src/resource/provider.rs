@@ -4,6 +4,8 @@ mod address;
 pub mod cloud;
 pub mod credential;
 pub(crate) mod exposure;
+mod header_rules;
+mod headers;
 mod pass_through;
 mod regions;
 mod relayed;
@@ -13,6 +15,7 @@ mod token_exchange;
 
 pub use credential::CredentialConfig;
 pub use exposure::{Inspection, inspect};
+pub use headers::{Header, HeaderSource, ProviderHeaders, VariableHeader};
 pub use pass_through::{HttpMethod, PassThrough, PassThroughRoute};
 pub use server::{ServerConfig, ServerOutput};
 pub use settings::{DialectName, NativeBatches, ProviderConfig, ProviderTls, ProxyChoice, ServiceConfig, ServiceKind, UpstreamHttp};
@@ -97,7 +100,7 @@ impl Validator<'_> {
                 self.error(place.get(key), format!("`{path}` does not start with a slash"), format!("write `{usual}`"));
             }
         }
-        self.headers(raw, &mut info, place.get("headers"));
+        let resolved_headers = self.headers(raw, &mut info, place.get("headers"));
 
         let (identity, credentials) = match &raw.identity_spec {
             Some(identity) => {
@@ -139,6 +142,7 @@ impl Validator<'_> {
             info,
             credentials,
             identity,
+            resolved_headers,
             ..raw.clone()
         })
     }
@@ -167,20 +171,6 @@ impl Validator<'_> {
         let problem = place.get("inherits").problem(format!("no provider `{parent}` ships with Tidegate"));
         self.report.problems.push(problem.maybe_help(suggest::advice(parent, &known)));
         None
-    }
-
-    fn headers(&mut self, raw: &ProviderConfig, info: &mut ProviderInfo, place: Place<'_>) {
-        for (name, value) in &raw.headers.0 {
-            let place = place.get(name);
-            let reserved = ["authorization", "host", "content-length", "transfer-encoding", "connection", "x-api-key", "x-goog-api-key"];
-            if reserved.contains(&name.to_ascii_lowercase().as_str()) {
-                self.error(place, format!("header `{name}` is Tidegate's own"), "use `credentials` and `auth` for keys");
-            } else if http::HeaderName::try_from(name.as_str()).is_err() || http::HeaderValue::try_from(value.as_str()).is_err() {
-                self.error(place, format!("`{name}` is not a header"), "names are letters, digits and `-`; values are one line of ASCII");
-            } else {
-                info.extra_headers.insert(name.to_ascii_lowercase(), value.clone());
-            }
-        }
     }
 }
 

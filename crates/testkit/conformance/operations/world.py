@@ -6,6 +6,7 @@ import time
 import urllib.parse
 import uuid
 from collections import Counter
+from email.message import Message
 from typing import Any
 
 import jwt
@@ -26,6 +27,7 @@ class World(loopback.Server):
         self.recovers = threading.Event()
         self.requests: Counter[str] = Counter()
         self.credentials: dict[str, str] = {}
+        self.headers: dict[str, Message] = {}
         self.events: list[dict[str, Any]] = []
         self.signing_key = ec.generate_private_key(ec.SECP256R1())
         # By `sub`, the claims that a refresh returns. Whoever is missing has left.
@@ -93,6 +95,7 @@ class Handler(loopback.Handler):
     def complete(self, provider: str, request: dict[str, Any]) -> None:
         self.server.requests[provider] += 1
         self.server.credentials[provider] = self.headers.get("authorization", "").removeprefix("Bearer ")
+        self.server.headers[provider] = self.headers
         fault = self.server.faults.get(provider)
         if fault == "sometimes":
             fault = 404 if self.server.requests[provider] % 4 == 0 else None

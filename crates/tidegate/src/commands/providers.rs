@@ -189,9 +189,11 @@ fn add(slug: &str, base_url: Option<&str>, credential: &CredentialFile, change: 
 fn set_credential(slug: &str, name: Option<&str>, credential: &CredentialFile, change: &Change, output: &mut Output) -> anyhow::Result<()> {
     let client = AdminClient::new(&change.plane)?;
     let provider = client.get::<ResourceView>(&path_of(slug))?;
-    let names = ProviderOutline::of(&provider.spec).sealed();
-    let name = match (name, names.as_slice()) {
-        (_, []) => bail!("{slug} has no stored credential"),
+    let outline = ProviderOutline::of(&provider.spec);
+    let names = outline.sealed();
+    let credentials = outline.sealed_credentials();
+    let name = match (name, credentials.as_slice()) {
+        _ if names.is_empty() => bail!("{slug} has no stored credential"),
         (None, [only]) => only.as_str(),
         (Some(name), _) if names.iter().any(|known| known == name) => name,
         _ => bail!("choose one of the credentials of {slug} with --name: {}", names.join(", ")),
@@ -201,7 +203,8 @@ fn set_credential(slug: &str, name: Option<&str>, credential: &CredentialFile, c
     let reason = change.reason.or(format!("tidegate providers set-credential {slug}"));
     let body = NewCredential { provider: slug.to_owned(), credential: name.to_owned(), secret, reason };
     let done = client.send_json(Method::PUT, "/credentials", &body)?;
-    let field = format!("credentials[{name}]");
+    let header = outline.header_of(name);
+    let field = header.map_or_else(|| format!("credentials[{name}]"), |header| format!("headers.{header}.secret"));
     for manager in provider.managers().iter().filter(|manager| manager.declarative && manager.manages(&field)) {
         let source = visible(manager.label());
         output.note(format_args!(

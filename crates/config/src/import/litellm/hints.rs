@@ -66,7 +66,8 @@ pub(super) fn known(key: &str) -> Option<(ImportOutcome, &'static str)> {
             "a model has one list of `fallbacks`; add these to it if they suit every failure"
         }
         "thinking" | "response_format" | "tools" => "a model's `default_parameters` cannot hold this field; use `presets`",
-        "extra_headers" | "headers" => "headers may hold secrets; copy those that do not to the provider's `headers`",
+        "extra_headers" | "headers" => "copy them to the provider's `headers`, with `env:NAME` in place of each secret",
+        "forward_client_headers_to_llm_api" => "name each header under the provider's `headers`, with `{ from: client }`",
         "success_callback" | "failure_callback" | "callbacks" | "service_callbacks" | "callback_settings" => {
             "there are no callbacks; see `telemetry`, `ledger` and `access_log`"
         }

@@ -7,7 +7,7 @@ use http::Method;
 use maud::{Markup, html};
 use serde_json::{Value, json};
 use tidegate_admin::api::requests::NewCredential;
-use tidegate_admin::api::{ConnectionTests, CredentialOutline, ProviderOutline};
+use tidegate_admin::api::{ConnectionTests, CredentialOutline, ProviderOutline, header_secret};
 use tidegate_admin::read::{ConnectionTest, TestResult};
 use tidegate_admin::{AdminError, Result};
 
@@ -58,15 +58,20 @@ pub(super) fn fields(cx: &Context<'_>, target: &Target) -> Markup {
         } @else if !is_first {
             div.field { (ui::field("Name of the credential", html! { input name="credential" value=[name] autocomplete="off"; })) small { "A new name adds one. An existing one gets the secret, and so does the only one if this is empty." } }
         }
-        @for name in sealed(target) { label.check.whole { input type="checkbox" name="remove" value=(name); "Remove " (name) } }
+        div.field {
+            (ui::field("Header of a second key", html! { input name="header" value=[cx.form.get("header")] autocomplete="off"; }))
+            small { "Optional, such as the subscription key of an API gateway." }
+        }
+        div.field { (ui::field("Second key", html! { input type="password" name="header_secret" autocomplete="off"; })) small { "It is stored encrypted too." } }
+        @for name in ProviderOutline::of(&target.spec()).sealed_credentials() { label.check.whole { input type="checkbox" name="remove" value=(name); "Remove " (name) } }
     }
 }
 
-/// Changes the credentials of `spec` as the form asks, and returns the secret to store under its credential's name.
+/// Changes the credentials and secret headers of `spec` as the form asks, and returns the secrets to store, by name.
 pub(super) fn apply(cx: &Context<'_>, target: &Target, spec: &mut Value) -> std::result::Result<BTreeMap<String, String>, String> {
     let ProviderOutline { credentials: before, identity, .. } = ProviderOutline::of(spec);
-    let stored = sealed(target);
-    let mut secrets = BTreeMap::new();
+    let stored = ProviderOutline::of(&target.spec()).sealed_credentials();
+    let mut secrets = BTreeMap::from_iter(add_secret_header(cx, spec)?);
     let mut all = before.clone();
     all.retain(|one| !cx.form.all("remove").any(|name| CredentialOutline::of(one).name == name));
     match (cx.form.get("secret"), cx.form.get("credential")) {
@@ -101,6 +106,21 @@ pub(super) fn apply(cx: &Context<'_>, target: &Target, spec: &mut Value) -> std:
         spec["credentials"] = all.into();
     }
     Ok(secrets)
+}
+
+/// Returns the secret of the form's header, with the name to store it under.
+fn add_secret_header(cx: &Context<'_>, spec: &mut Value) -> std::result::Result<Option<(String, String)>, String> {
+    let (header, secret) = match (cx.form.get("header"), cx.form.get("header_secret")) {
+        (Some(header), Some(secret)) => (header, secret),
+        (None, None) => return Ok(None),
+        _ => return Err("A second key needs both its header and its value. Fill them in.".to_owned()),
+    };
+    let name = header_secret::name(header);
+    let outline = ProviderOutline::of(spec);
+    let mut headers = outline.headers.clone();
+    headers.insert(outline.header_of(&name).unwrap_or(header).to_owned(), json!({ "secret": SEALED }));
+    spec["headers"] = headers.into();
+    Ok(Some((name, secret.to_owned())))
 }
 
 /// The forms beside that of an existing provider.

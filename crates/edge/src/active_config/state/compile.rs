@@ -57,6 +57,7 @@ impl RoutingState {
         let indexed = (0u32..).map(ModelIndex::new).zip(&models);
         let default_parameters = indexed.filter_map(|(index, model)| Some((index, model.config.default_parameters.to_json()?))).collect();
         let identities = providers.iter().filter_map(|(slug, provider)| Some((slug.clone(), provider.identity.clone()?))).collect();
+        let client_headers = super::provider::client_headers(&config.providers);
         let servers = providers.clone().into_iter().filter(|(_, provider)| provider.server.is_some()).collect();
         let issuers = Issuers::of(&config.issuers, previous.and_then(|previous| previous.issuers.as_ref()));
         let state = Self {
@@ -70,6 +71,7 @@ impl RoutingState {
             health,
             owners,
             identities,
+            client_headers,
             providers,
             servers,
             declared,

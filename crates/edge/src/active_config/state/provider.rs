@@ -4,6 +4,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
 use http::{HeaderName, HeaderValue};
+use secrecy::ExposeSecret;
 use tidegate_cloud::Identity;
 use tidegate_wire::ProviderInfo;
 use tokio::sync::Semaphore;
@@ -11,7 +12,7 @@ use tokio::sync::Semaphore;
 use super::RoutingState;
 use crate::active_config::discovery::Server;
 use crate::active_config::token_exchange::Exchanger;
-use crate::config::ProviderConfig;
+use crate::config::{HeaderSource, ProviderConfig, VariableHeader};
 use crate::net::upstream::Origin;
 
 /// What the edge knows of a provider.
@@ -26,8 +27,10 @@ pub(crate) struct Provider {
     pub(crate) propagate_trace: bool,
     /// The price of its own batches in percent, if they are used.
     pub(crate) batch_price: Option<u32>,
-    /// Headers that every request to this provider carries.
+    /// Headers that every request to this provider carries. The secret ones are marked as sensitive.
     pub(crate) headers: Vec<(HeaderName, HeaderValue)>,
+    /// For [`provider_headers::add`](crate::provider_headers::add).
+    pub(crate) variable_headers: Vec<VariableHeader>,
     /// The region whose prices apply because of the provider's address.
     pub(crate) price_region: Option<Box<str>>,
     /// The base URL lacks the API's version, and the provider was seen to need it.
@@ -77,6 +80,12 @@ impl Provider {
                 HeaderValue::try_from(value.as_str()).map_err(|_| format!("the value of header `{name}` holds control characters"))?;
             headers.push((name, value));
         }
+        for (name, secret) in &config.resolved_headers.secret {
+            let mut value = HeaderValue::try_from(secret.expose_secret())
+                .map_err(|_| format!("the secret of header `{name}` holds control characters"))?;
+            value.set_sensitive(true);
+            headers.push((name.clone(), value));
+        }
         Ok(Self {
             name: config.info.name.as_str().into(),
             info: config.info.clone(),
@@ -93,8 +102,19 @@ impl Provider {
             cancels_billing: config.cancels_billing,
             unpooled: OnceLock::new(),
             headers,
+            variable_headers: config.resolved_headers.variable.clone(),
         })
     }
+}
+
+/// The headers that any of `providers` gets from clients. They are sorted, because they are a part of the response cache's key.
+pub(super) fn client_headers(providers: &[ProviderConfig]) -> Vec<HeaderName> {
+    let variable = providers.iter().flat_map(|provider| &provider.resolved_headers.variable);
+    let mut names: Vec<HeaderName> =
+        variable.filter(|header| header.source == HeaderSource::Client).map(|header| header.name.clone()).collect();
+    names.sort_unstable_by(|a, b| a.as_str().cmp(b.as_str()));
+    names.dedup();
+    names
 }
 
 /// OpenAI's regional hosts, such as `eu.api.openai.com`, have a surcharge that responses do not report.

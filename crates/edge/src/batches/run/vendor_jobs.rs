@@ -12,6 +12,7 @@ use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt};
 use http::StatusCode;
 use serde::{Deserialize, Serialize};
+use tidegate_http::Fields;
 use tidegate_quota::Reservation;
 
 use super::{LEAST_PAUSE, Pending, Run, Update};
@@ -24,8 +25,10 @@ use crate::batches::vendor::{Remote, Vendor, VendorError, unavailable};
 use crate::batches::{line, output};
 use crate::files::{Result, StoreError, parse};
 use crate::net::memory::Room;
+use crate::pipeline::receive::hints_of;
 use crate::pipeline::vendor_batch::Encoded;
 use crate::pipeline::vendor_batch_terms::{Access, Destination};
+use crate::provider_headers::Caller;
 use crate::spend::quota::ReservationGuard;
 
 #[derive(Serialize, Deserialize)]
@@ -148,7 +151,7 @@ impl Run<'_> {
     fn with_format(&self, encoded: Option<Encoded>) -> Option<(Format, Encoded)> {
         let encoded = encoded?;
         let access = encoded.destination.accesses(&self.worker.shared.state.load()).into_iter().next()?;
-        Some((Vendor::at(self.worker, &access, None).format, encoded))
+        Some((Vendor::at(self.worker, &access, None, None).format, encoded))
     }
 
     fn in_force(&self) -> (Weak<RoutingState>, Weak<Keys>) {
@@ -325,7 +328,17 @@ impl Run<'_> {
 
     fn vendor(&self, access: &Access) -> Vendor<'_> {
         let beta = self.batch.headers.iter().find(|(name, _)| name == "anthropic-beta").map(|(_, flags)| flags.as_str());
-        Vendor::at(self.worker, access, beta)
+        let state = self.worker.shared.state.load();
+        let principal = line::payer(&self.worker.shared, self.batch);
+        let fields = Fields::of(self.batch.headers.iter().map(|(name, value)| (name.as_str(), value.as_bytes())));
+        // They were valid when the batch was created.
+        let hints = hints_of(&fields, &principal.resolve(&state.owners), &state).unwrap_or_default();
+        Vendor::at(
+            self.worker,
+            access,
+            beta,
+            Some(Caller { state: &state, principal: &principal, hints: &hints, request_id: &self.batch.id }),
+        )
     }
 
     /// Looks for the batch of an earlier try, and creates one only if there is none.

@@ -20,6 +20,7 @@ use crate::net::offload::{LARGE_DOCUMENT, offload};
 use crate::net::upstream::{Outgoing, SegmentBody};
 use crate::pipeline::attempt_input::AttemptInput;
 use crate::pipeline::generation::Generation;
+use crate::provider_headers::{self, Caller};
 use crate::shared::Shared;
 use crate::traffic::failure::AttemptFailure;
 
@@ -213,7 +214,7 @@ pub(super) fn output_limit(call: &Call, endpoint: &Endpoint, dialect: Dialect, a
     [endpoint.max_output, room, adaptation.max_output].into_iter().flatten().min()
 }
 
-/// Headers by allow-list: of the client's head, only what is named here goes upstream.
+/// Headers by allow-list: of the client's head, only what is named here or by the provider goes upstream.
 fn headers_of(
     generation: &Generation,
     ask: &AttemptInput,
@@ -250,6 +251,9 @@ fn headers_of(
         && let Some(traceparent) = generation.traceparent()
     {
         headers.push((HeaderName::from_static("traceparent"), traceparent));
+    }
+    if !target.provider.variable_headers.is_empty() {
+        provider_headers::add(&target.provider, Some(Caller::of(&generation.context)), &mut headers);
     }
     headers
 }

@@ -88,7 +88,7 @@ impl Validator<'_> {
         Some(configs)
     }
 
-    fn credential(&mut self, provider: &str, raw: &CredentialConfig, is_sent: bool, place: Place<'_>) -> CredentialConfig {
+    pub(super) fn credential(&mut self, provider: &str, raw: &CredentialConfig, is_sent: bool, place: Place<'_>) -> CredentialConfig {
         let place = if place.has("secret") { place.get("secret") } else { place };
         let reported = self.report.problems.len();
         let mut secret = match raw.secret_ref {

@@ -6,10 +6,11 @@ use std::collections::{BTreeSet, HashMap};
 
 use serde_json::{Value, json};
 use tidegate_proto::v1::{Destination, SealedCredential};
-use tidegate_proto::{Kind, Problem};
+use tidegate_proto::{Kind, Problem, header_secret};
 use tidegate_wire_core::AuthScheme;
 
 use super::cloud::identity::Identity;
+use super::headers::Header;
 use super::pass_through::{PassThrough, PassThroughRoute};
 use super::server::ServerConfig;
 use super::settings::{ProviderConfig, ProviderTls};
@@ -64,9 +65,9 @@ pub fn inspect(kind: Kind, body: &[u8]) -> Inspection {
 
 fn of_provider(raw: &ProviderConfig) -> Inspection {
     let mut found = Inspection { destination: destination(raw), files: names(&raw.tls.extra_roots), ..Inspection::default() };
-    for credential in &raw.credentials {
-        match &credential.secret_ref {
-            SecretRef::Sealed => found.sealed.extend([credential.name.clone()]),
+    for (name, reference) in secrets(raw) {
+        match reference {
+            SecretRef::Sealed => found.sealed.extend([name]),
             // Edges do not read variables for replicated configuration. If they ever do, the rule is there.
             reference @ (SecretRef::File(_) | SecretRef::Env(_)) => found.host_secrets.extend([format!("the secret at `{reference}`")]),
             SecretRef::None => {}
@@ -76,6 +77,15 @@ fn of_provider(raw: &ProviderConfig) -> Inspection {
     found.host_secrets.extend(raw.pass_through.as_ref().map(|_| "pass-through requests".to_owned()));
     found.host_secrets.extend(raw.token_exchange.as_ref().map(|_| "the tokens of callers".to_owned()));
     found
+}
+
+/// The credentials and the secret headers, by the names under which they are stored.
+fn secrets(raw: &ProviderConfig) -> impl Iterator<Item = (String, &SecretRef)> {
+    let of_headers = raw.headers.0.iter().filter_map(|(name, header)| match header {
+        Header::Secret(reference) => Some((header_secret::name(name), reference)),
+        Header::Text(_) | Header::Variable { .. } => None,
+    });
+    raw.credentials.iter().map(|credential| (credential.name.clone(), &credential.secret_ref)).chain(of_headers)
 }
 
 /// All of it but the prices.
@@ -139,6 +149,7 @@ fn destination(raw: &ProviderConfig) -> Destination {
         // These are derived from the others.
         info: _,
         identity: _,
+        resolved_headers: _,
         proxy: _,
         is_preferred: _,
     } = raw;
@@ -185,7 +196,7 @@ fn destination(raw: &ProviderConfig) -> Destination {
         ("allow_private_addresses", json!(allow_private_addresses)),
         ("auth", json!(auth)),
         ("service", json!(service)),
-        ("headers", json!(headers.0)),
+        ("headers", headers.0.iter().map(|(name, header)| json!([name, header.to_json()])).collect()),
         ("pass_through", json!(pass_through.as_ref().map(grant))),
         ("token_exchange", json!(token_exchange)),
     ];
@@ -227,8 +238,7 @@ pub(crate) fn misdirected(providers: &Named<ProviderConfig>, stored: &[SealedCre
 /// A warning for each `env:` reference that reached the control plane without `tidegate apply`, which would have sealed its value.
 pub(crate) fn unread_variables(providers: &Named<ProviderConfig>) -> impl Iterator<Item = String> {
     providers.0.iter().flat_map(|(slug, raw)| {
-        let references =
-            raw.credentials.iter().map(|credential| &credential.secret_ref).filter(|secret| matches!(secret, SecretRef::Env(_)));
+        let references = secrets(raw).map(|(_, reference)| reference).filter(|secret| matches!(secret, SecretRef::Env(_)));
         references.map(move |reference| {
             format!("provider `{slug}`: edges do not read `{reference}` for the control plane; store the secret with `tidegate apply`")
         })

@@ -13,6 +13,7 @@ use tidegate_wire_core::{AuthScheme, Corrections, Dialect, ProviderInfo, RateLim
 
 use super::cloud::identity::{Deployment, Identity};
 use super::credential::{Credential, CredentialConfig};
+use super::headers::{Header, ProviderHeaders};
 use super::pass_through::PassThrough;
 use super::server::ServerConfig;
 use super::token_exchange::TokenExchange;
@@ -85,8 +86,9 @@ pub struct ProviderConfig {
     /// no key. Default: the first of the built-in provider's environment variables that is set.
     #[serde(with = "As::<Vec<Each<Credential, CredentialConfig>>>")]
     pub credentials: Vec<CredentialConfig>,
-    /// Headers sent with every request, such as an organisation id. Not for secrets.
-    pub headers: Named<String>,
+    /// Headers sent with every request. A value is a text, a secret such as `env:NAME`, or something about the request, such as
+    /// `{ from: workspace }`.
+    pub headers: Named<Header>,
     /// CAs to trust for this provider.
     pub tls: ProviderTls,
     /// Permit an `http://` address. If unset, plain HTTP is permitted to loopback addresses only.
@@ -136,6 +138,9 @@ pub struct ProviderConfig {
     /// `identity_spec` with its secret.
     #[serde(skip)]
     pub identity: Option<IdentityConfig>,
+    /// The secrets and variable values of `headers`.
+    #[serde(skip)]
+    pub resolved_headers: ProviderHeaders,
     /// What `proxy_spec` means.
     #[serde(skip)]
     pub proxy: ProxyChoice,

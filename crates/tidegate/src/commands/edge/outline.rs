@@ -182,8 +182,10 @@ fn named<T: Debug>(entries: &[T], name: impl Fn(&T) -> &str) -> EntryDigests {
 /// Debug output hides secrets, so their digest is added to it: a rotated credential is a change.
 fn meaning_of(provider: &ProviderConfig) -> EntryDigest {
     let mut secrets = Hasher::new();
-    for credential in &provider.credentials {
-        let secret = credential.secret.as_ref().map(ExposeSecret::expose_secret).unwrap_or_default();
+    let of_credentials = provider.credentials.iter().map(|credential| credential.secret.as_ref());
+    let of_headers = provider.resolved_headers.secret.iter().map(|(_, secret)| Some(secret));
+    for secret in of_credentials.chain(of_headers) {
+        let secret = secret.map(ExposeSecret::expose_secret).unwrap_or_default();
         secrets.update(&(secret.len() as u64).to_le_bytes()).update(secret.as_bytes());
     }
     // The order of a header map differs from run to run.

@@ -15,6 +15,7 @@ use crate::hints::Hints;
 use crate::net::request::RequestBody;
 use crate::pipeline::load_shedding::read_small_body;
 use crate::pipeline::receive::add_tags;
+use crate::provider_headers;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -85,10 +86,13 @@ pub(super) fn usual(
     format: Format,
     input: Content,
 ) -> Batch {
+    let state = shared.state.load();
+    let forwarded = provider_headers::of_client(&state.client_headers, &head.fields);
     let headers = head.fields.iter().filter_map(|(name, value)| {
         let name = KEPT_HEADERS
             .into_iter()
             .chain(account.rules.as_ref().and_then(|rules| rules.user_header.as_deref()))
+            .chain(forwarded.iter().map(|(name, _)| name.as_str()))
             .find(|kept| kept.as_bytes() == name)?;
         Some((name.to_owned(), String::from_utf8_lossy(value).into_owned()))
     });

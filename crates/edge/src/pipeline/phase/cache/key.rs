@@ -6,13 +6,15 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use http::HeaderValue;
+use http::{HeaderName, HeaderValue};
+use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
 use serde::Serialize;
 use tidegate_json::scan;
 use tidegate_routing::{Cutoffs, DataCollection, MaxPrice, Mode, Preferences, Quantization};
 use tidegate_wire::{Api, Framing, InPath};
 
 use crate::active_config::auth::Restrictions;
+use crate::config::HeaderSource;
 use crate::net::offload::offload_if_large;
 use crate::pipeline::phase::ModelRequest;
 use crate::storage::Name;
@@ -37,6 +39,7 @@ pub(super) fn of(request: &ModelRequest<'_>) -> impl Future<Output = Name> + use
     context.extend(policy.vendor_names.iter().map(|name| &*name.name));
     context.extend(arrived.path.is_converse.then_some("converse"));
     context.extend(policy.bedrock_guardrail.iter().map(ToString::to_string));
+    context.extend(forwarded_headers(request));
     let shared = Arc::clone(&worker.shared);
     let beta = hints.anthropic_beta.clone();
     let body = call.as_sent().clone();
@@ -46,7 +49,20 @@ pub(super) fn of(request: &ModelRequest<'_>) -> impl Future<Output = Name> + use
     })
 }
 
-/// The inputs of the key, apart from the body, the `anthropic-beta` header and a Bedrock guardrail.
+/// The client's headers that a provider of its models would get. They can change the response.
+fn forwarded_headers<'a>(ModelRequest { state, hints, models, .. }: &'a ModelRequest<'_>) -> impl Iterator<Item = String> + use<'a> {
+    let state = &**state;
+    let models = &models[..];
+    let is_sent = move |name: &HeaderName| {
+        let endpoints = models.iter().flat_map(|model| state.snapshot.endpoints_of(*model));
+        let mut headers = endpoints.flat_map(|endpoint| &state.target(*endpoint).provider.variable_headers);
+        headers.any(|header| header.name == name && header.source == HeaderSource::Client)
+    };
+    let sent = hints.forwarded.iter().filter(move |(name, _)| is_sent(name));
+    sent.map(|(name, value)| format!("\n{name}:{}", percent_encode(value.as_bytes(), NON_ALPHANUMERIC)))
+}
+
+/// The inputs of the key, apart from the body, the client's headers and a Bedrock guardrail.
 struct Context<'a> {
     /// The API key or the person.
     principal: &'a str,

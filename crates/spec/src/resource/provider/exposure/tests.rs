@@ -33,6 +33,9 @@ fn each_setting_of_the_destination_changes_its_digest_and_no_other_does() {
         json!({ "service": "mcp" }),
         json!({ "service": "webhook" }),
         json!({ "headers": { "a": "b" } }),
+        json!({ "headers": { "a": { "secret": "sealed" } } }),
+        json!({ "headers": { "a": { "from": "client" } } }),
+        json!({ "headers": { "a": { "from": "person" } } }),
         json!({ "identity": { "type": "aws-keys" } }),
         json!({ "identity": { "type": "aws-pod-identity" } }),
     ];
@@ -212,4 +215,32 @@ fn an_edge_reads_no_variable() {
     let (mesh, warnings) = on_edge(&mesh_of(&json!({ "base_url": "http://localhost:1", "credentials": ["env:PATH"] })), None).unwrap();
     assert_eq!(secrets(&mesh), ["not-set"]);
     assert!(warnings.contains("do not read `env:PATH`"), "{warnings}");
+}
+
+#[test]
+fn the_secret_of_a_header_is_guarded_like_a_credential() {
+    let with =
+        |secret: &str| json!({ "base_url": "http://localhost:1", "credentials": ["none"], "headers": { "X-Key": { "secret": secret } } });
+    let inspected = |secret| inspect(Kind::Provider, with(secret).to_string().as_bytes());
+    assert_eq!(inspected("sealed").sealed, ["header:x-key".to_owned()].into());
+    assert_eq!(inspected("file:/run/key").host_secrets, ["the secret at `file:/run/key`".to_owned()].into());
+
+    let (mesh, _) = on_edge(&mesh_of(&with("sealed")), None).unwrap();
+    assert_eq!(mesh.providers[0].resolved_headers.secret[0].1.expose_secret(), "opened");
+    assert!(!mesh.endpoints[0].drained);
+
+    let elsewhere = SealedCredential {
+        provider: "p".to_owned(),
+        credential: "header:x-key".to_owned(),
+        destinations: vec![destination_of(&json!({ "base_url": "http://localhost:2" }))],
+        ..SealedCredential::default()
+    };
+    let mut moved = mesh_of(&with("sealed"));
+    moved.push(resource(Kind::Credential, "p/header:x-key", elsewhere.encode_to_vec()));
+    for (resources, reason) in [(moved, "another destination"), (mesh_of(&with("file:/run/key")), "allowed_files")] {
+        let (mesh, warnings) = on_edge(&resources, None).unwrap();
+        assert!(warnings.contains(reason), "{warnings}");
+        assert!(mesh.providers[0].resolved_headers.secret.is_empty());
+        assert!(mesh.endpoints[0].drained, "the provider would reject every request");
+    }
 }
