@@ -42,7 +42,7 @@ pub(crate) async fn token(
         fields.extend(external_id.as_deref().map(|id| ("ExternalId", id)));
         (keys, expires_at) = sts(&fields, Some(&keys), region, now).await?;
     }
-    Ok(Token { credential: Credential::Aws(AwsKeys { service, ..keys }), expires_at, quota_project: None })
+    Ok(Token::new(Credential::Aws(AwsKeys { service, ..keys }), expires_at))
 }
 
 /// Calls the region's STS, with a signature if there are `keys`.

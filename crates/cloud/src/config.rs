@@ -1,6 +1,8 @@
-//! The configuration of a cloud identity.
+//! The configuration of an identity.
 
 use secrecy::{ExposeSecret, SecretString};
+
+use crate::{Federation, OauthClient};
 
 /// One identity, with what its tokens are for.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,8 +33,12 @@ pub enum IdentityConfig {
         /// `None` is a workload identity, with the token in `AZURE_FEDERATED_TOKEN_FILE`.
         client_secret: Option<Secret>,
         /// The scope of its tokens.
-        scope: &'static str,
+        scope: String,
     },
+    /// A client of an OAuth server.
+    Oauth(OauthClient),
+    /// This pod's service account, which a vendor trusts.
+    Federation(Federation),
 }
 
 /// Where AWS keys come from.
@@ -83,7 +89,46 @@ impl IdentityConfig {
     pub fn validate(&self) -> Result<(), String> {
         match self {
             Self::GoogleServiceAccount(key) => crate::google::ServiceAccount::parse(key).map(drop),
-            Self::Aws { .. } | Self::GoogleMetadata | Self::GoogleFederation | Self::Azure { .. } => Ok(()),
+            Self::Aws { .. }
+            | Self::GoogleMetadata
+            | Self::GoogleFederation
+            | Self::Azure { .. }
+            | Self::Oauth(_)
+            | Self::Federation(_) => Ok(()),
         }
+    }
+
+    /// Where it asks for tokens, if it does that through a [`TokenEndpoint`](crate::TokenEndpoint).
+    pub fn token_url(&self) -> Option<&str> {
+        match self {
+            Self::Oauth(client) => Some(&client.token_url),
+            Self::Federation(federation) => Some(federation.token_url()),
+            Self::Aws { .. } | Self::GoogleServiceAccount(_) | Self::GoogleMetadata | Self::GoogleFederation | Self::Azure { .. } => None,
+        }
+    }
+
+    /// Tells the accounts at one address apart, for the identities that can have batches there. A digest of it is stored with each batch.
+    pub fn account(&self) -> String {
+        let ids = match self {
+            Self::Oauth(client) => [Some(&client.token_url), Some(&client.client_id)],
+            Self::Federation(Federation::Anthropic { organization_id, workspace_id, .. }) => [Some(organization_id), workspace_id.as_ref()],
+            Self::Federation(Federation::Openai { service_account_id, .. }) => [Some(service_account_id), None],
+            Self::Aws { .. } | Self::GoogleServiceAccount(_) | Self::GoogleMetadata | Self::GoogleFederation | Self::Azure { .. } => {
+                [None, None]
+            }
+        };
+        ids.into_iter().flatten().flat_map(|id| ["\n", id]).collect()
+    }
+
+    /// The secret that the configuration has given it.
+    pub fn secret(&self) -> Option<&SecretString> {
+        let secret = match self {
+            Self::Aws { source: AwsSource::Keys { secret_access_key: secret, .. }, .. } | Self::GoogleServiceAccount(secret) => {
+                Some(secret)
+            }
+            Self::Azure { client_secret, .. } | Self::Oauth(OauthClient { client_secret, .. }) => client_secret.as_ref(),
+            Self::Aws { .. } | Self::GoogleMetadata | Self::GoogleFederation | Self::Federation(_) => None,
+        };
+        secret.map(|secret| &secret.0)
     }
 }

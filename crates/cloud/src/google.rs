@@ -86,7 +86,7 @@ pub(crate) async fn federated_token(now: u64) -> Result<Token, String> {
     let request = Request::post(url).header(AUTHORIZATION, bearer).header(CONTENT_TYPE, "application/json");
     let response = issuer::json(&issuer::send(request, json!({ "scope": [SCOPE] }).to_string().into()).await?)?;
     let credential = Credential::Bearer(required(&response, "accessToken")?.into());
-    Ok(for_project(Token { credential, expires_at: unix_seconds(response["expireTime"].as_str())?, quota_project: None }, quota_project))
+    Ok(for_project(Token::new(credential, unix_seconds(response["expireTime"].as_str())?), quota_project))
 }
 
 /// As in Google's libraries, the variable wins over the file.

@@ -3,10 +3,12 @@
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
+use secrecy::ExposeSecret;
 use tidegate_runtime::BoxFuture;
 use tokio::sync::Semaphore;
 
 use crate::config::IdentityConfig;
+use crate::issuer::TokenEndpoint;
 use crate::token::Token;
 use crate::{aws, azure, google};
 
@@ -16,6 +18,8 @@ pub struct Identity {
     /// For logs.
     name: String,
     config: IdentityConfig,
+    /// For a `config` with a token URL.
+    endpoint: Option<TokenEndpoint>,
     state: ArcSwap<State>,
     /// One request to the issuer at a time.
     renewing: Semaphore,
@@ -61,7 +65,12 @@ impl State {
 impl Identity {
     /// Asks nobody yet.
     pub fn new(name: &str, config: IdentityConfig) -> Self {
-        Self { name: name.to_owned(), config, state: ArcSwap::default(), renewing: Semaphore::new(1) }
+        Self { name: name.to_owned(), config, endpoint: None, state: ArcSwap::default(), renewing: Semaphore::new(1) }
+    }
+
+    /// For a configuration with a [`token_url`](IdentityConfig::token_url).
+    pub fn with_endpoint(name: &str, config: IdentityConfig, endpoint: TokenEndpoint) -> Self {
+        Self { endpoint: Some(endpoint), ..Self::new(name, config) }
     }
 
     /// What it was made from.
@@ -109,19 +118,29 @@ impl Identity {
         if !is_needed(&before) {
             return;
         }
-        let after = before.after(self.request(now).await, now, fastrand::f64());
+        let result = self.request(now).await.map_err(|error| self.without_secret(error));
+        let after = before.after(result, now, fastrand::f64());
         match (&before.error, &after.error) {
             (known, Some(error)) if known.as_ref() != Some(error) => {
-                tracing::warn!(identity = self.name, error, "cannot get a cloud token")
+                tracing::warn!(identity = self.name, error, "cannot get a token")
             }
-            (Some(_), None) => tracing::info!(identity = self.name, "got a cloud token again"),
+            (Some(_), None) => tracing::info!(identity = self.name, "got a token again"),
             _ => {}
         }
         self.state.store(Arc::new(after));
     }
 
+    /// An issuer may repeat a secret that it rejects.
+    fn without_secret(&self, error: String) -> String {
+        match self.config.secret() {
+            Some(secret) => error.replace(secret.expose_secret(), "[redacted]"),
+            None => error,
+        }
+    }
+
     fn request(&self, now: u64) -> BoxFuture<'_, Result<Token, String>> {
         Box::pin(async move {
+            let endpoint = || self.endpoint.as_ref().ok_or("this `type` of identity is only for providers");
             match &self.config {
                 IdentityConfig::Aws { source, assume_role, region, service } => {
                     aws::token(source, assume_role.as_ref(), region, service, now).await
@@ -132,6 +151,8 @@ impl Identity {
                 IdentityConfig::Azure { tenant_id, client_id, client_secret, scope } => {
                     azure::token(tenant_id.as_deref(), client_id.as_deref(), client_secret.as_ref(), scope, now).await
                 }
+                IdentityConfig::Oauth(client) => client.token(endpoint()?, now).await,
+                IdentityConfig::Federation(federation) => federation.token(endpoint()?, now).await,
             }
         })
     }
@@ -147,7 +168,7 @@ mod tests {
     use crate::token::Credential;
 
     fn issued(expires_at: u64) -> Result<Token, String> {
-        Ok(Token { credential: Credential::Bearer("t".into()), expires_at, quota_project: None })
+        Ok(Token::new(Credential::Bearer("t".into()), expires_at))
     }
 
     #[test]

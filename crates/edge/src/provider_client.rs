@@ -1,6 +1,8 @@
 //! The HTTP client for all that is not inference: a provider's model list, its metrics, a token count, an MCP message, a pass-through call or
 //! a WebSocket.
 
+mod signed;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,10 +11,10 @@ use http::header::CONTENT_TYPE;
 use http::{HeaderName, HeaderValue, Method, Uri};
 use secrecy::ExposeSecret;
 use serde_json::Value;
-use tidegate_cloud::Unsigned;
 use tidegate_http::ResponseHead;
 use tokio_tungstenite::tungstenite::{self, client::IntoClientRequest};
 
+pub(crate) use self::signed::Signed;
 use crate::active_config::services::Service;
 use crate::active_config::state::{Credential, Provider};
 use crate::config::{CredentialConfig, ProviderConfig};
@@ -105,8 +107,13 @@ impl<'a> ProviderClient<'a> {
     /// Opens a WebSocket at `path`, which is from the root of the host. A write fails when the provider takes nothing for `write_stall`.
     pub(crate) async fn websocket(&self, path: &str, message_bytes: usize, write_stall: Duration) -> Result<WebSocket, NotUpgraded> {
         let origin = &self.provider.origin;
-        let prepared = self.prepare(origin, Method::GET, path, None).await;
-        let Outgoing { uri, headers, .. } = prepared.map_err(NotUpgraded::NotSent)?;
+        let prepared = async {
+            let outgoing = self.prepare(Method::GET, path, None)?;
+            let Some(identity) = &self.provider.identity else { return Ok(outgoing) };
+            let signed = Signed { pool: self.pool, origin, identity, now: &|| self.now };
+            signed.with(&*signed.token().await?, &outgoing)
+        };
+        let Outgoing { uri, headers, .. } = prepared.await.map_err(NotUpgraded::NotSent)?;
         let mut request = format!("ws://{}{uri}", origin.uri_authority).into_client_request().map_err(NotUpgraded::Handshake)?;
         request.headers_mut().extend(headers);
         let io = connect_for_upgrade(origin).await.map_err(|error| NotUpgraded::NotSent(SendError::Connect(error).into()))?;
@@ -118,9 +125,12 @@ impl<'a> ProviderClient<'a> {
     /// A POST if there is a `body`. `path` is from the root of the host. No error has a secret.
     pub(crate) async fn send(&self, origin: &Arc<Origin>, path: &str, body: Option<Bytes>) -> Result<(ResponseHead, Vec<u8>), String> {
         let method = if body.is_some() { Method::POST } else { Method::GET };
-        let outgoing = self.prepare(origin, method, path, body).await.map_err(|error| error.to_string())?;
+        // Outside of the timeout, so that the error names the token endpoint if that is slow.
+        if let Some(identity) = &self.provider.identity {
+            identity.token(self.now).await.map_err(|cause| NotSent::WithoutToken(cause).to_string())?;
+        }
         let exchange = async {
-            let (head, mut body) = self.pool.send(origin, &outgoing).await.map_err(|error| error.to_string())?;
+            let (head, mut body) = self.open(origin, method, path, body).await.map_err(|error| error.to_string())?;
             let mut bytes = Vec::new();
             while let Some(data) = body.data().await {
                 bytes.extend_from_slice(&data.map_err(|error| error.to_string())?);
@@ -143,11 +153,16 @@ impl<'a> ProviderClient<'a> {
         path: &str,
         body: Option<Bytes>,
     ) -> Result<(ResponseHead, ResponseBody), NotSent> {
-        let outgoing = self.prepare(origin, method, path, body).await?;
-        Ok(self.pool.send_reporting(origin, &outgoing, &|| self.on_sent.iter().for_each(|on_sent| on_sent())).await?)
+        let outgoing = self.prepare(method, path, body)?;
+        let on_sent = || self.on_sent.iter().for_each(|on_sent| on_sent());
+        match &self.provider.identity {
+            Some(identity) => Box::pin(Signed { pool: self.pool, origin, identity, now: &|| self.now }.send(&outgoing, &on_sent)).await,
+            None => Ok(self.pool.send_reporting(origin, &outgoing, &on_sent).await?),
+        }
     }
 
-    async fn prepare(&self, origin: &Origin, method: Method, path: &str, body: Option<Bytes>) -> Result<Outgoing, NotSent> {
+    /// Without the token of an identity.
+    fn prepare(&self, method: Method, path: &str, body: Option<Bytes>) -> Result<Outgoing, NotSent> {
         let separator = if path.contains('?') { '&' } else { '?' };
         let query = self.credential.query.as_ref().map(|query| format!("{separator}{}", query.expose_secret())).unwrap_or_default();
         let uri = Uri::try_from(format!("{path}{query}")).map_err(|_| NotSent::Unprepared(format!("`{path}` is not a path")))?;
@@ -157,18 +172,6 @@ impl<'a> ProviderClient<'a> {
         provider_headers::add(self.provider, self.caller, &mut headers);
         if headers.iter().all(|(name, _)| name != CONTENT_TYPE) {
             headers.push((CONTENT_TYPE, HeaderValue::from_static("application/json")));
-        }
-        if let Some(identity) = &self.provider.identity {
-            let token = identity.token(self.now).await.map_err(|problem| NotSent::WithoutToken(problem.to_string()))?;
-            let unsigned = Unsigned {
-                method: &method,
-                host: origin.uri_authority.as_str(),
-                path: uri.path(),
-                headers: &headers,
-                body: &body.segments(),
-            };
-            let proof = token.authenticate(&unsigned, self.now);
-            headers.extend(proof.ok_or_else(|| NotSent::WithoutToken("its token cannot be sent in a header".to_owned()))?);
         }
         Ok(Outgoing { method, uri, body, headers })
     }

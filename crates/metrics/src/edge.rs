@@ -188,7 +188,7 @@ pub(super) const ROUTING: Section = Section {
         gauge(
             "tidegate_edge_token_remaining_seconds",
             &["provider"],
-            "Time until the token of a [cloud identity](../guides/clouds.md#identities) expires; 0 without one. Absent for static keys.",
+            "Time until the token of a provider's `identity` expires; 0 without one. Absent for static keys.",
         ),
         gauge(
             "tidegate_edge_learnt_refusals",

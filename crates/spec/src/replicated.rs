@@ -321,6 +321,7 @@ fn disable(mesh: &mut MeshConfig, disabled: &Disabled) {
     if provider.credentials.iter().all(|credential| credential.weight == 0) {
         provider.credentials = vec![CredentialConfig::new("none", None)];
         provider.identity = None;
+        provider.token_endpoint = None;
         mesh.endpoints.iter_mut().filter(|endpoint| endpoint.provider == disabled.provider).for_each(|endpoint| endpoint.drained = true);
     }
 }

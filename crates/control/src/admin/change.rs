@@ -181,7 +181,7 @@ fn may_strand_batches(state: &State, id: &Id, after: Option<&[u8]>) -> bool {
     };
     let after = after.map(read).unwrap_or_default();
     let is_kept = |credential| after["credentials"].as_array().is_some_and(|all| all.contains(credential));
-    let keeps_account = ["base_url", "dialect"].iter().all(|name| before[name] == after[name])
+    let keeps_account = ["base_url", "dialect", "identity"].iter().all(|name| before[name] == after[name])
         && before["credentials"].as_array().into_iter().flatten().all(is_kept);
     !before["native_batches"].is_null() && (after.is_null() || !keeps_account)
 }

@@ -7,6 +7,7 @@
 mod compile;
 mod credential;
 mod experiment;
+mod identity;
 pub(crate) mod likely_prices;
 mod model;
 mod names;
@@ -58,7 +59,7 @@ pub(crate) struct RoutingState {
     pub(crate) health: Health,
     /// Whom keys belong to.
     pub(crate) owners: Arc<Owners>,
-    /// The cloud identities, by the slug of their provider. Their tokens outlast a reload.
+    /// The identities, by the slug of their provider. Their tokens outlast a reload.
     pub(crate) identities: HashMap<String, Arc<Identity>>,
     /// By slug.
     pub(crate) providers: HashMap<String, Arc<Provider>>,
@@ -175,11 +176,14 @@ impl RoutingState {
         }
     }
 
-    /// Changes with the provider's address and with the secret, and reveals neither.
+    /// Changes with the provider's address and with the secret or the identity, and reveals none of them.
     pub(crate) fn account_fingerprint(&self, provider: &Provider, credential: CredentialIndex) -> String {
         let secret = self.credentials[credential.get()].secret.as_ref().map_or("", ExposeSecret::expose_secret);
         let mut hasher = blake3::Hasher::new_derive_key("tidegate account fingerprint 1");
         hasher.update(provider.info.base_url.as_bytes()).update(b"\n").update(secret.as_bytes());
+        if let Some(identity) = &provider.identity {
+            hasher.update(identity.config().account().as_bytes());
+        }
         hasher.finalize().to_hex()[..16].to_owned()
     }
 

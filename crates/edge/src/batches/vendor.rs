@@ -17,6 +17,7 @@ use crate::active_config::state::Provider;
 use crate::files::{self, Line, StoreError};
 use crate::net::upstream::{Outgoing, ResponseBody, SegmentBody};
 use crate::pipeline::vendor_batch_terms::Access;
+use crate::provider_client::{NotSent, Signed};
 use crate::provider_headers::{self, Caller};
 use crate::worker::Worker;
 
@@ -241,8 +242,18 @@ impl<'a> Vendor<'a> {
             body: SegmentBody::new(body.map(Bytes::from).into_iter().collect()),
             headers: self.headers.iter().cloned().chain(content_type.map(|kind| (CONTENT_TYPE, HeaderValue::from_static(kind)))).collect(),
         };
-        let sent = tokio::time::timeout(TIMEOUT, Box::pin(self.worker.pool.send(origin, &outgoing))).await.map_err(unavailable)?;
-        let (head, mut body) = sent.map_err(|_| unavailable("the provider cannot be reached, or the connection broke"))?;
+        let Worker { pool, shared, .. } = self.worker;
+        let sending = async {
+            match &self.provider.identity {
+                Some(identity) => Signed { pool, origin, identity, now: &|| shared.clock.unix_seconds() }.send(&outgoing, &|| ()).await,
+                None => Ok(pool.send(origin, &outgoing).await?),
+            }
+        };
+        let sent = tokio::time::timeout(TIMEOUT, Box::pin(sending)).await.map_err(unavailable)?;
+        let (head, mut body) = sent.map_err(|error| match error {
+            NotSent::WithoutToken(_) => unavailable("the gateway has no token for the provider"),
+            NotSent::Unprepared(_) | NotSent::Failed(_) => unavailable("the provider cannot be reached, or the connection broke"),
+        })?;
         match head.status.as_u16() {
             200..300 => Ok(body),
             429 => Err(VendorError::Busy),

@@ -1,4 +1,4 @@
-//! Renews the tokens of cloud identities and the keys of issuers ahead of requests.
+//! Renews the tokens of identities and the keys of issuers ahead of requests.
 
 use std::sync::Arc;
 use std::time::Duration;

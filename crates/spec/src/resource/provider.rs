@@ -21,6 +21,7 @@ pub use server::{ServerConfig, ServerOutput};
 pub use settings::{DialectName, NativeBatches, ProviderConfig, ProviderTls, ProxyChoice, ServiceConfig, ServiceKind, UpstreamHttp};
 pub use token_exchange::TokenExchange;
 
+use tidegate_cloud::IdentityConfig;
 use tidegate_wire_core::{AuthScheme, BadPattern, Corrections, Dialect, NamePattern, OwnCorrections, ProviderCatalog, ProviderInfo};
 
 use self::address::Host;
@@ -118,7 +119,8 @@ impl Validator<'_> {
         }
         if let Some(native) = raw.native_batches {
             let has_api = matches!(info.dialect, Dialect::OpenaiChat | Dialect::OpenaiResponses | Dialect::AnthropicMessages);
-            let is_plain = identity.is_none() && raw.server.is_none() && raw.service.is_none() && !info.quirks.aggregator;
+            let is_at_cloud = identity.as_ref().is_some_and(|identity| identity.token_url().is_none());
+            let is_plain = !is_at_cloud && raw.server.is_none() && raw.service.is_none() && !info.quirks.aggregator;
             if !has_api || !is_plain || info.quirks.cloud_api != tidegate_wire_core::CloudApi::None {
                 let message = "this provider has neither OpenAI's nor Anthropic's batch API";
                 self.error(place.get("native_batches"), message, "remove it: the gateway runs batches with any provider");
@@ -128,15 +130,36 @@ impl Validator<'_> {
         }
         if let Some(server) = &raw.server {
             if info.dialect != Dialect::OpenaiChat || identity.is_some() {
-                let message = "discovery needs an OpenAI-compatible server without a cloud identity";
+                let message = "discovery needs an OpenAI-compatible server without an `identity`";
                 self.error(place.get("server"), message, "write its `endpoints` instead");
             }
             self.server(server, place.get("server"));
         }
+        // A control node has no CA files, and connects to no provider.
+        let tls = ProviderTls { extra_roots, only_extra_roots: raw.tls.only_extra_roots && !matches!(self.files, Files::Unread) };
+        let proxy = self.proxy(raw, &info.base_url, place.get("proxy"));
+        let token_endpoint = match identity.as_ref().and_then(IdentityConfig::token_url) {
+            Some(url) => {
+                let is_loopback = self.address(raw, url, place.get("identity").get("token_url"))? == Host::Loopback;
+                // An internal provider has no proxy by default, but its identity provider is often a public one.
+                let is_own_url = raw.identity_spec.as_ref().is_some_and(|identity| identity.token_url.is_some());
+                Some(Box::new(ProviderConfig {
+                    info: ProviderInfo { base_url: url.to_owned(), ..unknown_vendor(slug) },
+                    proxy: if is_own_url && !is_loopback && raw.proxy_spec.is_none() { ProxyChoice::Environment } else { proxy.clone() },
+                    tls: tls.clone(),
+                    allow_plain_http: raw.allow_plain_http || is_loopback,
+                    allow_private_addresses: raw.allow_private_addresses || is_loopback,
+                    connect_timeout: raw.connect_timeout,
+                    http: UpstreamHttp::Http1,
+                    ..ProviderConfig::default()
+                }))
+            }
+            None => None,
+        };
         Some(ProviderConfig {
-            proxy: self.proxy(raw, &info.base_url, place.get("proxy")),
-            // A control node has no CA files, and connects to no provider.
-            tls: ProviderTls { extra_roots, only_extra_roots: raw.tls.only_extra_roots && !matches!(self.files, Files::Unread) },
+            proxy,
+            tls,
+            token_endpoint,
             allow_plain_http: raw.allow_plain_http || loopback,
             allow_private_addresses: raw.allow_private_addresses || loopback,
             info,

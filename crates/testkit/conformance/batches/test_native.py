@@ -43,6 +43,15 @@ def test_a_creation_without_a_response_is_not_repeated(start, vendor, model):
     assert ledger(edge, 3) == pytest.approx(batch.usage.cost) == pytest.approx(3 * LINE_COST / 2)
 
 
+@both
+def test_every_call_has_the_token_of_an_identity_and_the_cost_center(start, vendor, model):
+    identity = {"type": "oauth", "token_url": f"{vendor.url}/oauth/token", "client_id": "gateway"}
+    provider = NATIVE | {"identity": identity, "headers": {"x-cost-center": {"from": "tag:cost_center"}}}
+    edge = start(provider, {"rules": {"tags": {"cost_center": "4711"}}})
+    _, output, _ = ended(edge, create(edge, [line(number, model) for number in range(3)]))
+    assert (len(output), len(vendor.billed_in_batches), vendor.cost_centers) == (3, 3, {"4711"})
+
+
 def test_another_edge_collects_the_results(start, vendor):
     first, second = start(NATIVE), start(NATIVE)
     vendor.ends_batches = False

@@ -27,6 +27,7 @@ class Vendor(loopback.Server):
         # So many batches find its queue full.
         self.full_queues = 0
         self.denies_deletion = False
+        self.cost_centers = set()
 
     def add_file(self, name, content):
         file = {"id": f"file-vendor{next(self.ids)}", "filename": name}
@@ -100,6 +101,9 @@ class Handler(loopback.Handler):
 
     def route(self, path, body):
         vendor = self.server
+        if path == ["token"]:
+            return {"access_token": "issued-for-vendor-key"}
+        vendor.cost_centers.add(self.headers["x-cost-center"])
         if "vendor-key" not in self.headers.get("authorization", "") + self.headers.get("x-api-key", ""):
             return 401
         match self.command, *path:

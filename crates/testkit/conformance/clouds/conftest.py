@@ -1,5 +1,7 @@
+import json
 import os
 import re
+import subprocess
 from contextlib import ExitStack
 
 import pytest
@@ -30,13 +32,29 @@ class World:
     def __init__(self, stack, folder):
         self.stack, self.issuers = stack, Issuers(folder)
         self.clouds = Clouds(self.issuers)
-        self.network = stack.enter_context(network(folder, self.clouds.serve))
+        # By a part of the host's name: what responds in place of the clouds.
+        self.hosts = {}
+        self.launcher = []
+        self.folder = folder
+        self.network = stack.enter_context(network(folder, self.serve))
         self.environment = {**self.network.environment, **self.issuers.environment(self.network.address)}
+
+    def serve(self, request):
+        return next((serve for host, serve in self.hosts.items() if host in request.host), self.clouds.serve)(request)
 
     def start(self, providers, **more):
         providers = {slug: {**PLACES.get(slug, {}), **settings} for slug, settings in providers.items()}
-        self.edge = self.stack.enter_context(harness.configured({"catalog": "shipped", "providers": providers, **more}, self.environment))
+        config = {"catalog": "shipped", "providers": providers, **more}
+        self.edge = self.stack.enter_context(harness.configured(config, self.environment, self.launcher))
         return self.edge
+
+    def probe(self, providers):
+        """The output of `tidegate check --probe`, which begins with `failed` if it has."""
+        file = self.folder / "probed.yaml"
+        file.write_text(json.dumps({"catalog": "shipped", "providers": providers}))
+        command = [*self.launcher, harness.find_binary(), "check", file, "--probe"]
+        done = subprocess.run(command, env=self.environment, capture_output=True, text=True)
+        return ("failed " if done.returncode else "") + done.stdout + done.stderr
 
     def chat(self, model=CLAUDE, **more):
         return self.edge.post("/v1/chat/completions", {"model": model, "messages": HELLO, "max_tokens": 50, **more})

@@ -58,7 +58,7 @@ def test_a_valid_token_outlasts_its_issuer_and_an_outage_is_logged(world):
     edge = world.start({"azure-foundry": {"identity": {"type": "azure-workload"}}})
     assert world.chat().status == 200
     world.issuers.is_down = True
-    until(lambda: "cannot get a cloud token" in edge.process.log.read_text())
+    until(lambda: "cannot get a token" in edge.process.log.read_text())
     assert world.chat().status == 200
 
 

@@ -102,6 +102,21 @@ general_settings: {{master_key: {MASTER_KEY}}}
             )
 
 
+@pytest.mark.parametrize(
+    ("params", "identity"),
+    [
+        ("client_secret: os.environ/SECRET", {"type": "azure-client-secret", "scope": "api://llm/.default"}),
+        ("client_id: c", {"type": "azure-workload", "client_id": "c", "scope": "api://llm/.default"}),
+        ("api_key: os.environ/SECRET", None),
+    ],
+)
+def test_azures_scope_goes_to_the_identity(world, params, identity):
+    deployment = f"model: azure/gpt-4o, api_base: 'https://apim.example.com', azure_scope: 'api://llm/.default', {params}"
+    result, findings = world.imported(f"model_list:\n  - {{model_name: a, litellm_params: {{{deployment}}}}}\n")
+    assert result["providers"]["azure"].get("identity") == identity
+    assert len(result["endpoints"]) == 1 and "extra_body" not in findings
+
+
 def test_another_host_does_not_get_the_data_policy_of_a_vendor(world):
     result, _ = world.imported(
         """model_list:

@@ -229,14 +229,27 @@ impl<'c, 'a> Params<'c, 'a> {
         address(&format!("{}{path}", root[..length].join("/")), settings)?;
         // The v1 API has no versions.
         self.take("api_version");
-        if let Some(secret) = self.secret("client_secret")? {
-            let tenant = self.text("tenant_id", &[])?;
-            let client = self.text("client_id", &[])?;
-            settings["identity"] = without_empty(json!({ "type": "azure-client-secret", "tenant_id": tenant, "client_id": client }));
-            settings["credentials"] = json!([secret]);
-        } else {
+        let client_secret = self.secret("client_secret")?;
+        let is_set = |key| self.layers().any(|layer| has(layer, key));
+        // LiteLLM prefers an API key to a token, and then ignores the scope.
+        let has_key = is_set("api_key") || self.cx.variable(&format!("{stem}_API_KEY")).is_some();
+        if client_secret.is_none() && (has_key || !is_set("azure_scope")) {
+            self.take("azure_scope");
             settings["credentials"] = json!([self.secret("api_key")?.unwrap_or_else(|| format!("env:{stem}_API_KEY"))]);
+            return Ok(());
         }
+        let client_secret = client_secret.or_else(|| self.cx.variable("AZURE_CLIENT_SECRET").map(|_| "env:AZURE_CLIENT_SECRET".to_owned()));
+        if client_secret.is_none() {
+            let note = "no Azure credentials are given, so `azure-workload` is assumed: see docs/guides/clouds.md";
+            self.cx.source.note(self.own, ImportOutcome::Todo, note);
+        }
+        settings["identity"] = without_empty(json!({
+            "type": if client_secret.is_some() { "azure-client-secret" } else { "azure-workload" },
+            "tenant_id": self.text("tenant_id", &[])?,
+            "client_id": self.text("client_id", &[])?,
+            "scope": self.text("azure_scope", &["AZURE_SCOPE"])?,
+        }));
+        settings["credentials"] = client_secret.into_iter().collect();
         Ok(())
     }
 

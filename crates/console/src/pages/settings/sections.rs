@@ -305,7 +305,7 @@ impl Section {
                     Some(ProviderKind::OwnServer) => {
                         !["credentials", "service", "identity", "deployments", "pass_through", "token_exchange"].contains(&setting)
                     }
-                    Some(ProviderKind::Service(["mcp"])) if setting == "token_exchange" => true,
+                    Some(ProviderKind::Service(["mcp"])) if ["token_exchange", "identity"].contains(&setting) => true,
                     Some(ProviderKind::Service(_)) => OF_SERVICES.contains(&setting),
                 }
         });

@@ -56,7 +56,9 @@ impl RoutingState {
         let presets = config.presets.iter().map(|preset| (preset.slug.clone(), preset.clone())).collect();
         let indexed = (0u32..).map(ModelIndex::new).zip(&models);
         let default_parameters = indexed.filter_map(|(index, model)| Some((index, model.config.default_parameters.to_json()?))).collect();
-        let identities = providers.iter().filter_map(|(slug, provider)| Some((slug.clone(), provider.identity.clone()?))).collect();
+        let of_services = services.iter().map(|(slug, service)| (slug, &service.provider));
+        let all = providers.iter().map(|(slug, provider)| (slug, &**provider)).chain(of_services);
+        let identities = all.filter_map(|(slug, provider)| Some((slug.clone(), provider.identity.clone()?))).collect();
         let client_headers = super::provider::client_headers(&config.providers);
         let servers = providers.clone().into_iter().filter(|(_, provider)| provider.server.is_some()).collect();
         let issuers = Issuers::of(&config.issuers, previous.and_then(|previous| previous.issuers.as_ref()));

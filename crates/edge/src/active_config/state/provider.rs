@@ -1,4 +1,4 @@
-//! A provider as the edge uses it: its connections, cloud identity and headers.
+//! A provider as the edge uses it: its connections, identity and headers.
 
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
@@ -21,6 +21,8 @@ pub(crate) struct Provider {
     pub(crate) name: Arc<str>,
     pub(crate) origin: Arc<Origin>,
     pub(crate) identity: Option<Arc<Identity>>,
+    /// Where `identity` gets its tokens, if the provider's connection settings apply to that.
+    pub(super) token_origin: Option<Arc<Origin>>,
     pub(crate) server: Option<Box<Server>>,
     /// Set for an MCP server that gets each client's identity.
     pub(crate) exchanger: Option<Box<Exchanger>>,
@@ -66,10 +68,10 @@ impl Provider {
     pub(crate) fn of(config: &ProviderConfig, previous: Option<&RoutingState>) -> Result<Self, String> {
         let slug = &config.info.slug;
         let origin = Origin::of(config, previous.and_then(|previous| previous.origins.get(slug))).map_err(|error| error.to_string())?;
-        let identity = config.identity.as_ref().map(|wanted| {
-            let unchanged = previous.and_then(|previous| previous.identities.get(slug)).filter(|known| known.config() == wanted);
-            unchanged.cloned().unwrap_or_else(|| Arc::new(Identity::new(slug, wanted.clone())))
+        let known = previous.and_then(|previous| {
+            previous.providers.get(slug).map(AsRef::as_ref).or_else(|| previous.services.get(slug).map(|service| &service.provider))
         });
+        let (identity, token_origin) = super::identity::of(config, known)?;
         let same_address = previous.and_then(|previous| previous.servers.get(slug)).filter(|known| Arc::ptr_eq(&known.origin, &origin));
         let found = same_address.and_then(|known| known.server.as_ref()).map(|known| &known.found);
         let server = config.server.as_ref().map(|server| Box::new(Server::new(server, found)));
@@ -91,6 +93,7 @@ impl Provider {
             info: config.info.clone(),
             origin,
             identity,
+            token_origin,
             server,
             exchanger: config.token_exchange.as_ref().map(|exchange| Exchanger::of(config, exchange).map(Box::new)).transpose()?,
             propagate_trace: config.propagate_trace,

@@ -7,6 +7,7 @@ use tidegate_wire::{Call, Facts, Failure, FailureKind, FinishReason, RequestErro
 
 use super::UpstreamResponse;
 use crate::active_config::state::Target;
+use crate::net::shortage::Shortage;
 use crate::net::upstream::SendError;
 use crate::provider_client::NotSent;
 use crate::traffic::failure::{AttemptFailure, end_of, seen};
@@ -21,18 +22,18 @@ pub(crate) fn without_budget() -> Box<AttemptFailure> {
     failed(AttemptEnd::OverLimit, seen(FailureKind::RateLimited, "a budget of the client has no room for a hedge"))
 }
 
-/// The failure of a relayed call that got no response.
+/// The failure of a relayed or signed call that got no response.
 pub(crate) fn not_inquired(error: &NotSent, target: &Target) -> Box<AttemptFailure> {
     match error {
         NotSent::Failed(error) => not_sent(error, target),
         NotSent::Unprepared(_) => failed(AttemptEnd::Connect, seen(FailureKind::Server, "the request to the provider cannot be prepared")),
-        NotSent::WithoutToken(_) => without_token(),
+        NotSent::WithoutToken(cause) => Shortage::now().map_or_else(|| without_token(cause), Into::into),
     }
 }
 
-/// Like a credential that the provider rejects: it is blocked, and tried again.
-pub(super) fn without_token() -> Box<AttemptFailure> {
-    failed(AttemptEnd::Unauthorized, seen(FailureKind::Unauthorized, "the gateway has no token for this provider; its log says why"))
+/// Like a credential that the provider rejects: it is blocked, and tried again. Only operators see the message.
+fn without_token(cause: &str) -> Box<AttemptFailure> {
+    failed(AttemptEnd::Unauthorized, seen(FailureKind::Unauthorized, format!("the gateway has no token for this provider: {cause}")))
 }
 
 #[cold]

@@ -1,4 +1,4 @@
-//! A provider at AWS, Google Cloud or Azure: its address and its identity.
+//! The address of a provider at AWS, Google Cloud or Azure, and the identity of any provider.
 
 pub mod identity;
 
@@ -7,7 +7,7 @@ use tidegate_wire_core::{Cloud, ProviderInfo};
 
 use self::identity::{Audience, Identity, is_plain};
 use super::credential::CredentialConfig;
-use super::settings::ProviderConfig;
+use super::settings::{ProviderConfig, ServiceKind};
 use crate::document::Place;
 use crate::validator::Validator;
 
@@ -73,11 +73,11 @@ impl Validator<'_> {
             (VERTEX, _) => Audience::Google,
             (AZURE, _) => Audience::Azure { scope: "https://cognitiveservices.azure.com/.default" },
             (FOUNDRY, _) => Audience::Azure { scope: "https://ai.azure.com/.default" },
-            _ => {
-                let help = "it is for Bedrock with a `region`, Vertex AI and Azure; `inherits` names one of them";
-                self.error(place.get("identity"), "this provider takes no `identity`", help);
+            _ if raw.service == Some(ServiceKind::Webhook) => {
+                self.error(place.get("identity"), "a webhook takes no `identity`", "give it `credentials`, or a secret in `headers`");
                 return None;
             }
+            _ => Audience::Api { vendor: info.inherits.as_deref(), base_url: &info.base_url },
         };
         let mut credential = match raw.credentials.len() {
             0 => CredentialConfig::new("identity", None),
@@ -144,6 +144,7 @@ mod tests {
     fn a_setting_that_would_have_no_effect_is_an_error() {
         let aws = "inherits: amazon-bedrock, region: r";
         let key = "credentials: [env:SECRET]";
+        let oauth = "type: oauth, client_id: c";
         for (provider, path) in [
             (format!("inherits: openai, {key}, region: eu"), "region"),
             (format!("inherits: azure, {key}, resource: other.test/x"), "resource"),
@@ -154,12 +155,32 @@ mod tests {
             (format!("{aws}, {key}, identity: {{type: aws-pod-identity}}"), "identity"),
             (format!("{aws}, identity: {{type: aws-pod-identity, external_id: e}}"), "identity"),
             (format!("inherits: google-vertex, project: x, region: eu, {key}, identity: {{type: google-service-account}}"), "identity"),
+            ("inherits: openai, identity: {type: azure-workload}".to_owned(), "identity"),
+            ("inherits: groq, identity: {type: openai-federation, identity_provider_id: a, service_account_id: b}".to_owned(), "identity"),
+            ("inherits: anthropic, identity: {type: anthropic-federation, federation_rule_id: a}".to_owned(), "identity"),
+            (format!("inherits: openai, identity: {{{oauth}, token_url: 'https://idp.test/t'}}"), "identity"),
+            (format!("inherits: openai, {key}, identity: {{{oauth}}}"), "identity"),
+            (format!("inherits: openai, {key}, identity: {{{oauth}, token_url: 'https://idp.test/t', tenant_id: t}}"), "identity"),
+            (format!("inherits: openai, {key}, identity: {{{oauth}, token_url: 'http://idp.test/t'}}"), "identity.token_url"),
+            (format!("inherits: openai, {key}, identity: {{{oauth}, token_url: 'https://10.0.0.1/t'}}"), "identity.token_url"),
             (format!("{aws}, {key}, proxy: 'http://user:password@proxy:3128'"), "proxy"),
             (format!("{aws}, {key}, proxy: 'socks5://proxy:1080'"), "proxy"),
             (format!("{aws}, {key}, proxy: direct"), "proxy"),
         ] {
             assert_eq!(validated(&provider).unwrap_err(), [format!("providers.p.{path}")], "{provider}");
         }
+    }
+
+    #[test]
+    fn the_token_url_of_an_internal_provider_keeps_the_proxy_of_the_environment() {
+        let identity = "identity: {type: oauth, client_id: c, token_url: 'https://idp.test/token'}";
+        let provider = |more: &str| {
+            validated(&format!(
+                "base_url: 'https://llm.test', allow_private_addresses: true, credentials: [env:SECRET], {identity}, {more}"
+            ))
+        };
+        assert_eq!(provider("").unwrap().token_endpoint.unwrap().proxy, ProxyChoice::Environment);
+        assert_eq!(provider("proxy: none").unwrap().token_endpoint.unwrap().proxy, ProxyChoice::Direct);
     }
 
     #[test]

@@ -73,7 +73,7 @@ fn of_provider(raw: &ProviderConfig) -> Inspection {
             SecretRef::None => {}
         }
     }
-    found.host_secrets.extend(raw.identity_spec.as_ref().map(|_| "the token of a cloud identity".to_owned()));
+    found.host_secrets.extend(raw.identity_spec.as_ref().map(|_| "the token of its identity".to_owned()));
     found.host_secrets.extend(raw.pass_through.as_ref().map(|_| "pass-through requests".to_owned()));
     found.host_secrets.extend(raw.token_exchange.as_ref().map(|_| "the tokens of callers".to_owned()));
     found
@@ -149,6 +149,7 @@ fn destination(raw: &ProviderConfig) -> Destination {
         // These are derived from the others.
         info: _,
         identity: _,
+        token_endpoint: _,
         resolved_headers: _,
         proxy: _,
         is_preferred: _,
@@ -200,7 +201,24 @@ fn destination(raw: &ProviderConfig) -> Destination {
         ("pass_through", json!(pass_through.as_ref().map(grant))),
         ("token_exchange", json!(token_exchange)),
     ];
-    if let Some(Identity { kind, access_key_id, assume_role, external_id, tenant_id, client_id }) = identity {
+    if let Some(identity) = identity {
+        let Identity {
+            kind,
+            access_key_id,
+            assume_role,
+            external_id,
+            tenant_id,
+            client_id,
+            scope,
+            token_url,
+            audience,
+            client_auth,
+            federation_rule_id,
+            organization_id,
+            workspace_id,
+            identity_provider_id,
+            service_account_id,
+        } = identity;
         settings.extend([
             ("identity.type", json!(kind)),
             ("identity.access_key_id", json!(access_key_id)),
@@ -208,6 +226,15 @@ fn destination(raw: &ProviderConfig) -> Destination {
             ("identity.external_id", json!(external_id)),
             ("identity.tenant_id", json!(tenant_id)),
             ("identity.client_id", json!(client_id)),
+            ("identity.scope", json!(scope)),
+            ("identity.token_url", json!(token_url)),
+            ("identity.audience", json!(audience)),
+            ("identity.client_auth", json!(client_auth)),
+            ("identity.federation_rule_id", json!(federation_rule_id)),
+            ("identity.organization_id", json!(organization_id)),
+            ("identity.workspace_id", json!(workspace_id)),
+            ("identity.identity_provider_id", json!(identity_provider_id)),
+            ("identity.service_account_id", json!(service_account_id)),
         ]);
     }
     settings

@@ -72,7 +72,7 @@ pub struct ProviderConfig {
     pub discount_ppm: u32,
     /// Changes to its endpoints from the catalog, by the model's slug: any fields of an endpoint. `like: SLUG` adds a model as a copy of another.
     pub catalog: Named<JsonObject>,
-    /// A cloud identity to use instead of an API key.
+    /// An identity whose short-lived tokens are sent instead of an API key.
     #[serde(rename = "identity")]
     pub identity_spec: Option<Identity>,
     /// The forward proxy: `environment` for `HTTPS_PROXY` and `NO_PROXY`, `none`, or `http://host:port`. Default: `environment`, or `none` with
@@ -138,6 +138,9 @@ pub struct ProviderConfig {
     /// `identity_spec` with its secret.
     #[serde(skip)]
     pub identity: Option<IdentityConfig>,
+    /// The connection settings for the token URL of `identity`, which is its base URL.
+    #[serde(skip)]
+    pub token_endpoint: Option<Box<ProviderConfig>>,
     /// The secrets and variable values of `headers`.
     #[serde(skip)]
     pub resolved_headers: ProviderHeaders,

@@ -184,7 +184,7 @@ fn meaning_of(provider: &ProviderConfig) -> EntryDigest {
     let mut secrets = Hasher::new();
     let of_credentials = provider.credentials.iter().map(|credential| credential.secret.as_ref());
     let of_headers = provider.resolved_headers.secret.iter().map(|(_, secret)| Some(secret));
-    for secret in of_credentials.chain(of_headers) {
+    for secret in of_credentials.chain(of_headers).chain(provider.identity.as_ref().map(|identity| identity.secret())) {
         let secret = secret.map(ExposeSecret::expose_secret).unwrap_or_default();
         secrets.update(&(secret.len() as u64).to_le_bytes()).update(secret.as_bytes());
     }

@@ -46,6 +46,8 @@ fn each_setting_of_the_destination_changes_its_digest_and_no_other_does() {
     let texts = ["inherits", "base_url", "region", "project", "resource", "chat_path", "embeddings_path", "rerank_path", "proxy"];
     moving.extend(texts.map(|name| json!({ name: "a" })));
     moving.extend(["access_key_id", "assume_role", "external_id", "tenant_id", "client_id"].map(identity));
+    moving.extend(["scope", "token_url", "audience", "federation_rule_id", "organization_id", "workspace_id"].map(identity));
+    moving.extend(["identity_provider_id", "service_account_id"].map(identity));
     let digests: BTreeSet<_> = moving.iter().map(|spec| destination_of(spec).digest).collect();
     assert_eq!(digests.len(), moving.len());
 
