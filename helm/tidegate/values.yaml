@@ -260,6 +260,8 @@ edge:
   serviceAccountAnnotations: {}
   # -- Mount the ServiceAccount's token, which an issuer with `jwks: kubernetes` needs.
   automountServiceAccountToken: false
+  # -- Let edges request tokens of their own ServiceAccount, which `openai-federation` and `anthropic-federation` need. It mounts the token too.
+  identityFederation: false
   # -- Node selector of the pods.
   # @type map of string
   nodeSelector: {}

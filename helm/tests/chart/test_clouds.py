@@ -71,6 +71,17 @@ def test_the_certificate_that_a_tls_route_shows_has_its_host() -> None:
     assert "llm.example.org" in one(example("three-regions"), "Certificate", "tidegate-edge-identity")["spec"]["dnsNames"]
 
 
+@pytest.mark.parametrize("is_enabled", [False, True])
+def test_only_identity_federation_lets_edges_request_their_own_tokens(is_enabled: bool) -> None:
+    manifests = example("one-region", edge={"identityFederation": is_enabled}, networkPolicy={"enabled": True})
+    roles = [each["rules"] for each in manifests if each["kind"] == "Role" and each["metadata"]["name"] == "tidegate-edge"]
+    rule = {"apiGroups": [""], "resources": ["serviceaccounts/token"], "verbs": ["create"], "resourceNames": ["tidegate-edge"]}
+    assert roles == ([[rule]] if is_enabled else [])
+    [edges] = (each for each in manifests if each["kind"] in ("Deployment", "StatefulSet") and each["metadata"]["name"] == "tidegate-edge")
+    assert edges["spec"]["template"]["spec"]["automountServiceAccountToken"] is is_enabled
+    assert allows(manifests, pod_of(manifests, "edge"), Peer(), 6443) is is_enabled
+
+
 def test_keda_counts_only_its_region() -> None:
     query = one(example("five-regions"), "ScaledObject", "tidegate-edge")["spec"]["triggers"][0]["metadata"]["query"]
     series = 'tidegate_edge_requests_active{namespace="llm",pod=~"tidegate-edge-.*"'

@@ -35,6 +35,10 @@ spec:
   egress:
     - {{- toYaml $dns | nindent 6 }}
     - ports: [{ port: 443 }]
+    {{- if .Values.edge.identityFederation }}
+    # The API server, which no selector names.
+    - ports: [{ port: 6443 }]
+    {{- end }}
     {{- if .Values.control.enabled }}
     - to:
         {{- include "tidegate.pods" (dict "root" . "components" (list "control")) | nindent 8 }}

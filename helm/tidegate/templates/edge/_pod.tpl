@@ -24,7 +24,7 @@
 {{- end -}}
 {{- $preStop := int (include "tidegate.edge.preStopSeconds" $root) -}}
 serviceAccountName: {{ .name }}
-automountServiceAccountToken: {{ $edge.automountServiceAccountToken }}
+automountServiceAccountToken: {{ any $edge.automountServiceAccountToken $edge.identityFederation }}
 # Unready first, then running streams end, then a little for what is written last.
 terminationGracePeriodSeconds: {{ add $preStop (int $edge.drainSeconds) (int $edge.unreadySeconds) 15 }}
 topologySpreadConstraints:

@@ -9,6 +9,25 @@ metadata:
 automountServiceAccountToken: false
 {{- end }}
 {{- end }}
+{{- if and .Values.edge.enabled .Values.edge.identityFederation }}
+{{- $name := printf "%s-edge" (include "tidegate.fullname" .) }}
+{{- $context := dict "root" . "component" "edge" "name" $name }}
+---
+# Anthropic accepts each token once, so an edge requests a new one for each exchange.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  {{- include "tidegate.metadata" $context | nindent 2 }}
+rules:
+  - { apiGroups: [""], resources: [serviceaccounts/token], verbs: [create], resourceNames: [{{ $name }}] }
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  {{- include "tidegate.metadata" $context | nindent 2 }}
+roleRef: { apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }} }
+subjects: [{ kind: ServiceAccount, name: {{ $name }}, namespace: {{ include "tidegate.namespace" . }} }]
+{{- end }}
 {{- if and .Values.control.enabled .Values.control.leavesWhenScaledDown }}
 {{- $name := printf "%s-control" (include "tidegate.fullname" .) }}
 {{- $context := dict "root" . "component" "control" "name" $name }}
