@@ -53,7 +53,7 @@ pub(crate) enum NotSent {
     Unprepared(String),
     #[error("identity: {0}")]
     WithoutToken(String),
-    #[error(transparent)]
+    #[error("{}{}", if .0.is_certificate_rejected() { "the client certificate is rejected: " } else { "" }, .0)]
     Failed(#[from] SendError),
 }
 

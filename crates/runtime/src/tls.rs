@@ -5,6 +5,7 @@
 //! 1.2, with the post-quantum hybrid X25519MLKEM768 preferred where the other side has it.
 
 mod client;
+mod client_certificate;
 mod describe;
 pub(crate) mod material;
 mod metrics;
@@ -21,6 +22,7 @@ use std::sync::Arc;
 use rustls::crypto::CryptoProvider;
 
 pub use client::{ClientTlsOptions, SystemRoots, TrustedRoots, client_config};
+pub use client_certificate::ClientCertificate;
 pub use describe::{CertificateDescription, describe};
 pub(crate) use metrics::ReloadMetrics;
 pub use metrics::{Watched, register_certificate_metrics};

@@ -14,7 +14,7 @@ use tidegate_quota::{Limit, Scope};
 use crate::document::{Entry, Environment, Node, Place, Report, Severity, Source, Span, Value, read_structure};
 use crate::file::File;
 use crate::mesh::{Check, MeshConfig};
-use crate::resource::provider::exposure;
+use crate::resource::provider::{exposure, tls};
 use crate::resource::{
     CredentialConfig, Defaults, EndpointConfig, ExperimentConfig, KeyPolicy, OrganisationConfig, ProviderConfig, WorkspaceConfig,
     section_of,
@@ -101,6 +101,8 @@ pub struct EdgeOptions<'a> {
     pub allowed_files: Option<&'a [PathBuf]>,
     /// A sealed credential that cannot be opened is disabled, and the rest is used. For an edge that has no previous revision to keep, and no peers.
     pub skips_undecryptable: bool,
+    /// A client certificate need not be in `allowed_files`. For one server, which has neither that setting nor a certificate of a mesh.
+    pub allows_any_certificate: bool,
     /// Called for each credential that the edge goes without.
     pub warn: &'a dyn Fn(String),
 }
@@ -149,6 +151,7 @@ pub fn compile_resources<'r>(
     if let Some(edge) = options.edge {
         validator.files = Files::Allowed(edge.allowed_files);
         validator.skips_undecryptable = edge.skips_undecryptable;
+        validator.allows_any_certificate = edge.allows_any_certificate;
     }
     crate::permissive::warn(&tree, whole.as_ref(), &mut validator.report);
     let mut mesh = validator.mesh(&file, endpoints, root, whole.as_ref());
@@ -307,7 +310,7 @@ pub fn experiment(name: &str, body: &[u8]) -> Option<tidegate_quality::Experimen
     validate_body(body, |_, raw: &ExperimentConfig, _| raw.named(name))
 }
 
-/// Takes a credential from its provider, or all of them for the secret of a header.
+/// Takes a credential from its provider, or all of them for the secret of a header or the client certificate.
 /// Without any that has a weight, its endpoints are drained: to remove them could reject the revision.
 fn disable(mesh: &mut MeshConfig, disabled: &Disabled) {
     let services = mesh.policies.services.iter_mut().map(|service| &mut service.provider);
@@ -316,6 +319,8 @@ fn disable(mesh: &mut MeshConfig, disabled: &Disabled) {
         provider.credentials.retain(|credential| credential.name != disabled.credential);
     } else if let Some(header) = header_secret::header(&disabled.credential) {
         provider.resolved_headers.secret.retain(|(name, _)| name != header);
+        provider.credentials.clear();
+    } else if disabled.credential == tls::CERTIFICATE {
         provider.credentials.clear();
     }
     if provider.credentials.iter().all(|credential| credential.weight == 0) {

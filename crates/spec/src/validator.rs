@@ -43,6 +43,7 @@ pub(crate) struct Validator<'a> {
     pub(crate) sealed: Sealed<'a>,
     pub(crate) files: Files<'a>,
     pub(crate) skips_undecryptable: bool,
+    pub(crate) allows_any_certificate: bool,
     /// Credentials that an edge goes without.
     pub(crate) disabled: Vec<Disabled>,
     pub(crate) report: Report,
@@ -115,6 +116,7 @@ impl<'a> Validator<'a> {
             sealed,
             files,
             skips_undecryptable: false,
+            allows_any_certificate: false,
             disabled: Vec::new(),
             report,
             whole,

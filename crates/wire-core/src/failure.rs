@@ -71,6 +71,11 @@ impl Failure {
         if self.kind == FailureKind::NotFound && is_unexplained { Self { kind: FailureKind::ModelNotFound, ..self } } else { self }
     }
 
+    /// Whether the provider has rejected the gateway's client certificate, or demands one.
+    pub fn is_about_certificate(&self) -> bool {
+        self.provider_code.as_deref().is_some_and(|code| account::CERTIFICATE_CODES.contains(&code))
+    }
+
     /// The message that a client may read: the upstream's if the request is wrong, our own if the upstream failed.
     pub fn public_message(&self) -> &str {
         match self.kind {
@@ -133,6 +138,11 @@ pub fn classify(status: u16, headers: &dyn Headers, body: &[u8], unix_now: u64) 
         said.codes.push(exception.split(':').next().unwrap_or_default().to_owned());
     }
     let retry_after = retry_after(headers, unix_now).or_else(|| time::parse_wait(said.retry_delay.as_deref()?, unix_now));
+    if said.is_page && status == 400 && account::is_certificate_page(&body[..body.len().min(MAX_READ)]) {
+        let message = "a proxy in front of the provider does not accept the gateway's client certificate (`tls.cert`)";
+        let provider_code = Some(account::CERTIFICATE_CODES[0].to_owned());
+        return Failure { status: Some(status), provider_code, ..Failure::seen(FailureKind::Unauthorized, message) };
+    }
     // A page is about this request only if that is too large, or if it asks for a pause.
     if said.is_page && (400..500).contains(&status) && status != 413 && retry_after.is_none() {
         let message = format!("a CDN or proxy in front of the provider responded with status {status} and an error page");

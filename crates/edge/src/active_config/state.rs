@@ -28,6 +28,7 @@ use tidegate_health::edge::Routing;
 use tidegate_ledger::PriceOption;
 use tidegate_routing::{CredentialIndex, Endpoint, EndpointId, EndpointIndex, Health, ModelIndex, Snapshot, Tier, Timestamp};
 use tidegate_runtime::cache::Cache;
+use tidegate_runtime::tls::CertificateInfo;
 use tidegate_wire::{Failure, nonstandard_tier};
 
 use crate::active_config::auth::Owners;
@@ -149,6 +150,11 @@ impl RoutingState {
         let siblings = of_model.map(|endpoint| &**self.target(*endpoint));
         let siblings = siblings.filter(|other| other.tier == tier && Arc::ptr_eq(&other.provider, &target.provider));
         siblings.min_by_key(|other| (other.upstream_model != target.upstream_model, other.region != target.region)).unwrap_or(target)
+    }
+
+    /// The certificates that providers and services are shown.
+    pub(crate) fn client_certificates(&self) -> Vec<CertificateInfo> {
+        self.origins.values().filter_map(|origin| Some(origin.certificate.as_ref()?.info())).collect()
     }
 
     /// The header that authenticates us with this credential.

@@ -242,7 +242,7 @@ fn register_collectors(
     registry: &prometheus::Registry,
     shared: &Arc<Shared>,
     workers: &Arc<Workers>,
-    certificates: Vec<Watched>,
+    mut certificates: Vec<Watched>,
 ) -> Result<(), StartError> {
     registry.register(Box::new(ScrapedGauges::new(shared, workers)?))?;
     registry.register(Box::new(ShareGauges::new(shared.state.load().owners.shares())?))?;
@@ -252,6 +252,10 @@ fn register_collectors(
     problem_times::register(registry, shared)?;
     tidegate_runtime::ops::register_process_metrics(registry)?;
     tidegate_runtime::ops::register_build_info(registry, &BUILD)?;
+    let edge = Arc::downgrade(shared);
+    certificates.push(Watched::Clients(Arc::new(move || {
+        edge.upgrade().map(|shared| shared.state.load().client_certificates()).unwrap_or_default()
+    })));
     tidegate_runtime::tls::register_certificate_metrics(registry, certificates, shared.clock)?;
     Ok(())
 }

@@ -102,6 +102,9 @@ pub(super) async fn send_reporting(
         match error {
             NotSent::Unprepared(_) => failed(AttemptEnd::Connect, "cannot be called, because its address is not valid"),
             NotSent::WithoutToken(_) => failed(AttemptEnd::Unauthorized, "cannot be called, because the gateway's identity has no token"),
+            NotSent::Failed(error) if error.is_certificate_rejected() => {
+                failed(AttemptEnd::Unauthorized, "does not accept the gateway's certificate")
+            }
             NotSent::Failed(SendError::Connect(error)) => match error.shortage {
                 Some(shortage) => failed(AttemptEnd::OverLimit, &format!("cannot be called, because {shortage}")),
                 None => failed(AttemptEnd::Connect, "cannot be reached"),

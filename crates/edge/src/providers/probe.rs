@@ -40,7 +40,9 @@ pub fn probe<'a>(
                 .and_then(|list| names(&list))
                 .filter(|_| !is_cloud));
         }
-        match end_of(&classify(head.status.as_u16(), &*head.fields, &body, now).meant_by(&config.info)) {
+        let failure = classify(head.status.as_u16(), &*head.fields, &body, now).meant_by(&config.info);
+        match end_of(&failure) {
+            _ if failure.is_about_certificate() => Err(format!("the client certificate is rejected with {}", head.status)),
             end if end != AttemptEnd::RateLimited && end.blocks_account().is_some() => {
                 Err(format!("the credential is rejected with {} ({})", head.status, end.label()))
             }

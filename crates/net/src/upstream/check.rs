@@ -6,6 +6,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use tidegate_runtime::Tasks;
+use tidegate_runtime::tls::ClientCertificate;
 use tokio::net::lookup_host;
 use tokio::time::timeout;
 
@@ -31,6 +32,7 @@ pub async fn check(origin: &Origin, tasks: &Tasks) -> Checked {
     let mut connecting = pin!(async {
         match timeout(2 * HALF, connect(origin, tasks)).await {
             Ok(Ok(_)) => Checked::Reached,
+            Ok(Err(error)) if ClientCertificate::is_rejection(&error) => Checked::Reached,
             Ok(Err(error)) if error.shortage.is_some() => Checked::Untried,
             Ok(Err(_)) | Err(_) => Checked::Unreached,
         }

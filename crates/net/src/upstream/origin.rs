@@ -9,7 +9,7 @@ use http::uri::{Authority, Scheme, Uri};
 use rustls_pki_types::ServerName;
 use thiserror::Error;
 use tidegate_runtime::proxy::{Proxy, ProxyVariables, simulated_for};
-use tidegate_runtime::tls::{ClientTlsOptions, SystemRoots, TrustedRoots, client_config};
+use tidegate_runtime::tls::{CertificateFiles, ClientCertificate, ClientTlsOptions, SystemRoots, TlsError, TrustedRoots, client_config};
 
 use tidegate_spec::resource::{ProviderConfig, ProxyChoice, UpstreamHttp};
 
@@ -25,6 +25,8 @@ pub struct Origin {
     pub port: u16,
     /// `None` speaks plain TCP.
     pub tls: Option<(Arc<rustls::ClientConfig>, ServerName<'static>)>,
+    /// What `tls` presents when the server asks for it.
+    pub certificate: Option<Arc<ClientCertificate>>,
     /// Only with TLS.
     pub proxy: Option<Proxy>,
     /// Value of the `Host` header.
@@ -50,6 +52,7 @@ struct Identity {
     base_url: String,
     extra_roots: Vec<std::path::PathBuf>,
     only_extra_roots: bool,
+    certificate: Option<CertificateFiles>,
     proxy: ProxyChoice,
     http: UpstreamHttp,
     allow_private: bool,
@@ -129,7 +132,9 @@ impl Origin {
         }
         let host = authority.host().trim_start_matches('[').trim_end_matches(']').to_owned();
         let port = authority.port_u16().unwrap_or(if secure { 443 } else { 80 });
-        let tls = if secure { Some(tls_of(provider, &host)?) } else { None };
+        let unreadable = |error: TlsError| OriginError::Tls { provider: provider.info.slug.to_string(), reason: error.to_string() };
+        let certificate = identity.certificate.clone().filter(|_| secure).map(ClientCertificate::open).transpose().map_err(unreadable)?;
+        let tls = if secure { Some(tls_of(provider, &host, certificate.clone())?) } else { None };
         let header = HeaderValue::from_str(authority.as_str()).map_err(|_| bad("the host holds characters that a header cannot"))?;
         let proxy = match &provider.proxy {
             _ if let Some(simulated) = uri.authority().and_then(|address| simulated_for(address.as_str())) => Some(simulated.clone()),
@@ -143,6 +148,7 @@ impl Origin {
             host,
             port,
             tls,
+            certificate,
             proxy,
             authority: header,
             uri_authority: authority,
@@ -170,6 +176,7 @@ impl Identity {
             base_url: provider.info.base_url.to_string(),
             extra_roots: provider.tls.extra_roots.clone(),
             only_extra_roots: provider.tls.only_extra_roots,
+            certificate: provider.tls.certificate(),
             proxy: provider.proxy.clone(),
             http: provider.http,
             allow_private: provider.allow_private_addresses,
@@ -181,7 +188,11 @@ impl Identity {
     }
 }
 
-fn tls_of(provider: &ProviderConfig, host: &str) -> Result<(Arc<rustls::ClientConfig>, ServerName<'static>), OriginError> {
+fn tls_of(
+    provider: &ProviderConfig,
+    host: &str,
+    certificate: Option<Arc<ClientCertificate>>,
+) -> Result<(Arc<rustls::ClientConfig>, ServerName<'static>), OriginError> {
     let bad = |reason: String| OriginError::Tls { provider: provider.info.slug.to_string(), reason };
     let name = ServerName::try_from(host.to_owned()).map_err(|error| bad(format!("`{host}` is not a host name: {error}")))?;
     let alpn: &[&[u8]] = match provider.http {
@@ -192,7 +203,7 @@ fn tls_of(provider: &ProviderConfig, host: &str) -> Result<(Arc<rustls::ClientCo
     let options = ClientTlsOptions {
         extra_roots: provider.tls.extra_roots.clone(),
         trusted: if provider.tls.only_extra_roots { TrustedRoots::OnlyExtra } else { TrustedRoots::SystemAndExtra },
-        identity: None,
+        identity: certificate,
         alpn: alpn.iter().map(|name| name.to_vec()).collect(),
     };
     let config = client_config(&options, &SYSTEM_ROOTS).map_err(|error| bad(error.to_string()))?;

@@ -14,6 +14,7 @@ use parking_lot::Mutex;
 use thiserror::Error;
 use tidegate_http::{Fields, ResponseHead};
 use tidegate_runtime::Tasks;
+use tidegate_runtime::tls::ClientCertificate;
 
 use super::body::ResponseBody;
 use super::connect::{ConnectError, Connected, connect};
@@ -35,6 +36,11 @@ pub enum SendError {
 }
 
 impl SendError {
+    /// Whether the provider has rejected our certificate, or demands one. That is a fault of the account, and no outage.
+    pub fn is_certificate_rejected(&self) -> bool {
+        ClientCertificate::is_rejection(self)
+    }
+
     /// The cause, if it lies with this machine. Such an error never counts against a provider.
     pub fn shortage(&self) -> Option<Shortage> {
         match self {

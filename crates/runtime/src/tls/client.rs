@@ -8,17 +8,17 @@ use rustls::{ClientConfig, RootCertStore};
 
 use super::resumption::WhileTrusted;
 use super::trust::TrustedFiles;
-use super::{ALPN_H2, ALPN_HTTP1, CertificateFiles, TlsError, material, provider};
+use super::{ALPN_H2, ALPN_HTTP1, ClientCertificate, TlsError, provider};
 
 /// How to be a TLS client.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub struct ClientTlsOptions {
     /// PEM files with further CAs, or with the certificate of the server itself. They are read again when they change.
     pub extra_roots: Vec<PathBuf>,
     /// Whether the system's authorities are trusted beside `extra_roots`.
     pub trusted: TrustedRoots,
     /// The certificate we present when asked.
-    pub identity: Option<CertificateFiles>,
+    pub identity: Option<Arc<ClientCertificate>>,
     /// Application protocols, most wanted first.
     pub alpn: Vec<Vec<u8>>,
 }
@@ -100,15 +100,13 @@ pub fn client_config(options: &ClientTlsOptions, system: &SystemRoots) -> Result
     };
     let mut config = match &options.identity {
         None => builder.with_no_client_auth(),
-        Some(files) => {
-            let chain = material::read_certificates(&files.cert)?;
-            // Also proves that chain and key belong together, which the next call does not.
-            material::certified_key(files, chain.clone(), &provider())?;
-            builder.with_client_auth_cert(chain, material::read_key(&files.key)?).map_err(|error| TlsError::Config(error.to_string()))?
-        }
+        Some(certificate) => builder.with_client_cert_resolver(Arc::clone(certificate) as _),
     };
     config.alpn_protocols.clone_from(&options.alpn);
-    if let Some(trust) = &trust {
+    if options.identity.is_some() {
+        // A resumed session would keep the certificate of its first handshake after a renewal.
+        config.resumption = Resumption::disabled();
+    } else if let Some(trust) = &trust {
         config.resumption = Resumption::store(WhileTrusted::new(ClientSessionMemoryCache::new(SESSIONS), trust));
     }
     Ok(Arc::new(config))

@@ -15,12 +15,14 @@ use super::reload::{ReloadReport, Reloader};
 use super::store::CertificateInfo;
 
 /// Certificates whose end and renewals are measured.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub enum Watched {
     /// Those that clients see.
     Store(Reloader),
     /// The one that other members of the mesh see.
     Identity(Arc<Identity>),
+    /// Those that providers see. They change with the configuration.
+    Clients(Arc<dyn Fn() -> Vec<CertificateInfo> + Send + Sync>),
 }
 
 impl From<Reloader> for Watched {
@@ -40,13 +42,15 @@ impl Watched {
         match self {
             Watched::Store(reloader) => reloader.store().certificates(),
             Watched::Identity(identity) => vec![identity.certificate()],
+            Watched::Clients(current) => current(),
         }
     }
 
-    fn counts(&self) -> &Counts {
+    fn counts(&self) -> Option<&Counts> {
         match self {
-            Watched::Store(reloader) => &reloader.metrics().counts,
-            Watched::Identity(identity) => &identity.metrics().counts,
+            Watched::Store(reloader) => Some(&reloader.metrics().counts),
+            Watched::Identity(identity) => Some(&identity.metrics().counts),
+            Watched::Clients(_) => None,
         }
     }
 }
@@ -55,10 +59,15 @@ impl Watched {
 /// hence bounded by the configuration. To be called once, with everything that a process has.
 pub fn register_certificate_metrics<W: Into<Watched>>(registry: &Registry, watched: Vec<W>, clock: Clock) -> prometheus::Result<()> {
     let watched = watched.into_iter().map(Into::into).collect();
-    let expiry = GaugeVec::new(opts("tidegate_cert_expiry_seconds"), &["certificate"])?;
-    let lifetime = GaugeVec::new(opts("tidegate_cert_lifetime_seconds"), &["certificate"])?;
+    let [expiry, lifetime] = gauges()?;
     let reloads = IntCounterVec::new(opts("tidegate_cert_reloads_total"), &["result"])?;
     registry.register(Box::new(CertificateCollector { watched, clock, expiry, lifetime, reloads }))
+}
+
+/// The time left and the whole lifetime.
+fn gauges() -> prometheus::Result<[GaugeVec; 2]> {
+    let expiry = GaugeVec::new(opts("tidegate_cert_expiry_seconds"), &["certificate"])?;
+    Ok([expiry, GaugeVec::new(opts("tidegate_cert_lifetime_seconds"), &["certificate"])?])
 }
 
 /// Counts of one reloader, or one identity, and its clones.
@@ -99,15 +108,17 @@ impl Collector for CertificateCollector {
 
     fn collect(&self) -> Vec<MetricFamily> {
         let now = self.clock.unix_seconds() as f64;
+        // A certificate that is no longer configured must not raise an alert. New vectors, because scrapes may overlap.
+        let Ok([expiry, lifetime]) = gauges() else { return Vec::new() };
         let mut replaced = 0;
         let mut rejected = 0;
         for watched in &self.watched {
             for certificate in watched.certificates() {
                 let path = certificate.path.to_string_lossy();
-                self.expiry.with_label_values(&[&*path]).set(certificate.not_after as f64 - now);
-                self.lifetime.with_label_values(&[&*path]).set(certificate.not_after.saturating_sub(certificate.not_before) as f64);
+                expiry.with_label_values(&[&*path]).set(certificate.not_after as f64 - now);
+                lifetime.with_label_values(&[&*path]).set(certificate.not_after.saturating_sub(certificate.not_before) as f64);
             }
-            let counts = watched.counts();
+            let Some(counts) = watched.counts() else { continue };
             replaced += counts.replaced.load(Ordering::Relaxed);
             rejected += counts.rejected.load(Ordering::Relaxed);
         }
@@ -115,8 +126,8 @@ impl Collector for CertificateCollector {
             let counter = self.reloads.with_label_values(&[result]);
             counter.inc_by(total.saturating_sub(counter.get()));
         }
-        let mut all = self.expiry.collect();
-        all.extend(self.lifetime.collect());
+        let mut all = expiry.collect();
+        all.extend(lifetime.collect());
         all.extend(self.reloads.collect());
         all
     }

@@ -67,7 +67,7 @@ impl Setup {
         let options = ClientTlsOptions {
             extra_roots: vec![self.ca.pem.clone()],
             trusted: TrustedRoots::OnlyExtra,
-            identity,
+            identity: identity.map(|files| ClientCertificate::open(files).unwrap()),
             ..ClientTlsOptions::default()
         };
         client_config(&options, &SystemRoots::none()).unwrap()

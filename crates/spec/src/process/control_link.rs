@@ -105,6 +105,8 @@ pub struct ControlFiles {
     pub allowed: Option<Vec<PathBuf>>,
     /// See [`EdgeOptions`](crate::replicated::EdgeOptions).
     pub skips_undecryptable: bool,
+    /// The same.
+    pub allows_any_certificate: bool,
 }
 
 impl Validator<'_> {
@@ -171,7 +173,13 @@ impl Validator<'_> {
                 "write a path such as `/run/secrets/llm`",
             );
         }
-        ControlFiles { identity, kek: self.kek(raw, place), allowed: raw.allowed_files.clone(), skips_undecryptable: false }
+        ControlFiles {
+            identity,
+            kek: self.kek(raw, place),
+            allowed: raw.allowed_files.clone(),
+            skips_undecryptable: false,
+            allows_any_certificate: false,
+        }
     }
 
     fn kek(&mut self, raw: &ControlLinkConfig, place: Place<'_>) -> Option<KekSource> {

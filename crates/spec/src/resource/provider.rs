@@ -11,6 +11,7 @@ mod regions;
 mod relayed;
 mod server;
 mod settings;
+pub(crate) mod tls;
 mod token_exchange;
 
 pub use credential::CredentialConfig;
@@ -18,7 +19,8 @@ pub use exposure::{Inspection, inspect};
 pub use headers::{Header, HeaderSource, ProviderHeaders, VariableHeader};
 pub use pass_through::{HttpMethod, PassThrough, PassThroughRoute};
 pub use server::{ServerConfig, ServerOutput};
-pub use settings::{DialectName, NativeBatches, ProviderConfig, ProviderTls, ProxyChoice, ServiceConfig, ServiceKind, UpstreamHttp};
+pub use settings::{DialectName, NativeBatches, ProviderConfig, ProxyChoice, ServiceConfig, ServiceKind, UpstreamHttp};
+pub use tls::ProviderTls;
 pub use token_exchange::TokenExchange;
 
 use tidegate_cloud::IdentityConfig;
@@ -27,7 +29,7 @@ use tidegate_wire_core::{AuthScheme, BadPattern, Corrections, Dialect, NamePatte
 use self::address::Host;
 use self::settings::unknown_vendor;
 use crate::document::{Place, suggest};
-use crate::validator::{Files, SLUG_HELP, Validator, is_slug};
+use crate::validator::{SLUG_HELP, Validator, is_slug};
 use crate::value::Named;
 
 /// The slug and the display name of each provider that ships with Tidegate.
@@ -109,14 +111,7 @@ impl Validator<'_> {
             }
             None => (None, self.credentials(raw, &info, place)?),
         };
-        let mut extra_roots = Vec::new();
-        for (index, path) in raw.tls.extra_roots.iter().enumerate() {
-            let place = place.get("tls").get("extra_roots").item(index);
-            extra_roots.extend(self.ca_file(path, place).inspect(|path| self.file_exists(path, place)));
-        }
-        if raw.tls.only_extra_roots && raw.tls.extra_roots.is_empty() {
-            self.error(place.get("tls"), "no CA would be trusted", "list PEM files under `extra_roots`");
-        }
+        let tls = self.provider_tls(slug, &raw.tls, &info.base_url, place.get("tls"));
         if let Some(native) = raw.native_batches {
             let has_api = matches!(info.dialect, Dialect::OpenaiChat | Dialect::OpenaiResponses | Dialect::AnthropicMessages);
             let is_at_cloud = identity.as_ref().is_some_and(|identity| identity.token_url().is_none());
@@ -135,8 +130,6 @@ impl Validator<'_> {
             }
             self.server(server, place.get("server"));
         }
-        // A control node has no CA files, and connects to no provider.
-        let tls = ProviderTls { extra_roots, only_extra_roots: raw.tls.only_extra_roots && !matches!(self.files, Files::Unread) };
         let proxy = self.proxy(raw, &info.base_url, place.get("proxy"));
         let token_endpoint = match identity.as_ref().and_then(IdentityConfig::token_url) {
             Some(url) => {

@@ -31,6 +31,11 @@ impl Files<'_> {
 }
 
 impl Validator<'_> {
+    /// A private key is never sent, but it lends its identity: that of the mesh would open the control plane.
+    pub(crate) fn why_not_certificate(&self, path: &Path) -> Option<String> {
+        (!self.allows_any_certificate && !self.files.allows_secret(path)).then(|| not_allowed(path))
+    }
+
     /// The path of a CA file, if this process may read it. Its content is never sent, so an edge without a list allows any.
     pub(crate) fn ca_file(&mut self, path: &Path, place: Place<'_>) -> Option<PathBuf> {
         match self.files {

@@ -26,7 +26,18 @@ const RULES: &[Rule] = &[
         codes: &["invalid_api_key", "authentication_error", "unauthenticated", "invalid_authentication", "invalid_authentication_error"],
         phrases: &["incorrect api key", "invalid api key"],
     },
+    Rule { kind: FailureKind::Unauthorized, codes: CERTIFICATE_CODES, phrases: &[] },
 ];
+
+/// OpenAI's codes for mutual TLS.
+pub(super) const CERTIFICATE_CODES: &[&str] =
+    &["certificate_verification_failed", "certificate_attribute_verification_failed", "certificate_required", "invalid_certificate"];
+
+/// Whether it is nginx's page for a client certificate that is missing or not valid. nginx completes the handshake, and then sends this.
+pub(super) fn is_certificate_page(page: &[u8]) -> bool {
+    let page = String::from_utf8_lossy(page);
+    ["<title>400 No required SSL certificate was sent", "<title>400 The SSL certificate error"].iter().any(|title| page.contains(title))
+}
 
 /// The trouble with the account, if the response is about that. Codes and message are in lower case.
 pub(super) fn failure_kind(status: Option<u16>, codes: &[String], message: &str) -> Option<FailureKind> {

@@ -277,3 +277,15 @@ fn a_residency_mismatch_in_a_stream_is_no_failure_of_the_server() {
     assert_eq!(failure.kind, FailureKind::InvalidRequest);
     assert!(failure.public_message().contains("region"));
 }
+
+#[test]
+fn a_rejected_client_certificate_is_a_fault_of_the_account() {
+    let page = |title: &str| format!("<html>\r\n<head><title>400 {title}</title></head>\r\n</html>");
+    let of = |status, body: &str| classify(status, &http::HeaderMap::new(), body.as_bytes(), 0);
+    let openai = r#"{"error": {"message": "No.", "type": "invalid_request_error", "code": "certificate_required"}}"#;
+    for failure in [of(400, &page("The SSL certificate error")), of(400, openai), of(403, openai)] {
+        assert_eq!(failure.kind, FailureKind::Unauthorized);
+        assert!(failure.is_about_certificate());
+    }
+    assert_eq!(of(400, &page("Bad Request")).kind, FailureKind::Server);
+}

@@ -74,6 +74,7 @@ pub(super) fn known(key: &str) -> Option<(ImportOutcome, &'static str)> {
         "alerting" | "alert_types" | "alerting_threshold" => "for budget alerts, see `rules.alerts`",
         "timezone" | "budget_reset_time" => "budgets reset at midnight in UTC, unless a limit has a `time_zone`",
         "allowed_openai_params" | "additional_drop_params" => "the `parameters` of an endpoint say what it is sent",
+        "ssl_certificate" => "give each provider that needs it `tls.cert` and `tls.key`",
         "ssl_verify" => "certificates are always verified; give the provider `tls.extra_roots`",
         "stream" | "stream_options" | "api_version" | "aws_session_name" | "budget_duration" | "use_in_pass_through" => "not carried over",
         "cache_control_injection_points" | "merge_reasoning_content_in_choices" | "keep_alive" | "num_ctx" => {

@@ -120,10 +120,29 @@ pub(super) fn client_headers(providers: &[ProviderConfig]) -> Vec<HeaderName> {
     names
 }
 
-/// OpenAI's regional hosts, such as `eu.api.openai.com`, have a surcharge that responses do not report.
+/// OpenAI's regional hosts, such as `eu.api.openai.com` and `mtls-eu.api.openai.com`, have a surcharge that responses do not report.
 pub(super) fn price_region(provider: &ProviderInfo) -> Option<Box<str>> {
-    provider.base_url.parse::<http::Uri>().ok()?.host()?.strip_suffix(".api.openai.com").map(Into::into)
+    let url = provider.base_url.parse::<http::Uri>().ok()?;
+    match url.host()?.strip_suffix(".api.openai.com")? {
+        "mtls" => None,
+        label => Some(label.strip_prefix("mtls-").unwrap_or(label).into()),
+    }
 }
 
 /// A provider that hangs keeps a connection for each.
 const MAX_UNWANTED_RESPONSES: usize = 256;
+
+#[cfg(test)]
+mod tests {
+    use tidegate_wire::Dialect;
+
+    use super::*;
+
+    #[test]
+    fn openais_hosts_for_client_certificates_have_the_prices_of_their_region() {
+        for (host, region) in [("api", None), ("mtls.api", None), ("eu.api", Some("eu")), ("mtls-eu.api", Some("eu"))] {
+            let provider = ProviderInfo::new("openai", "OpenAI", &format!("https://{host}.openai.com/v1"), Dialect::OpenaiChat);
+            assert_eq!(price_region(&provider).as_deref(), region, "{host}");
+        }
+    }
+}

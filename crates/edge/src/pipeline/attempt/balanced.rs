@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use tidegate_http::ResponseHead;
 use tidegate_routing::{Abandoned, AttemptEnd, Timestamp};
+use tidegate_runtime::tls::ClientCertificate;
 use tidegate_wire::FailureKind;
 use tokio::time::Instant;
 
@@ -63,7 +64,9 @@ pub(super) async fn send(
                 body.hold(lease);
                 return Ok((head, body));
             }
-            Err(SendError::Connect(error)) if left > 0 && error.shortage.is_none() => lease.replica.is_down.store(true, Relaxed),
+            Err(SendError::Connect(error)) if left > 0 && error.shortage.is_none() && !ClientCertificate::is_rejection(&error) => {
+                lease.replica.is_down.store(true, Relaxed)
+            }
             Err(error) => return Err(not_sent(&error, target)),
         }
     }

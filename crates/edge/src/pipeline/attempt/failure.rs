@@ -39,6 +39,10 @@ fn without_token(cause: &str) -> Box<AttemptFailure> {
 #[cold]
 pub(super) fn not_sent(error: &SendError, target: &Target) -> Box<AttemptFailure> {
     match error {
+        _ if error.is_certificate_rejected() => {
+            let message = format!("the provider does not accept the gateway's client certificate (`tls.cert`): {error}");
+            failed(AttemptEnd::Unauthorized, seen(FailureKind::Unauthorized, message))
+        }
         SendError::Connect(error) => {
             // The client's error has no detail, so the operator gets the first cause in the log.
             if target.provider.logged_connect_error.swap(true, Ordering::Relaxed) {

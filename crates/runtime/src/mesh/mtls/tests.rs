@@ -250,7 +250,7 @@ async fn a_certificate_must_have_exactly_one_name() {
         let stranger = crate::tls::ClientTlsOptions {
             extra_roots: vec![server.dir.path().join("ca.crt")],
             trusted: crate::tls::TrustedRoots::OnlyExtra,
-            identity: Some(files),
+            identity: Some(crate::tls::ClientCertificate::open(files).unwrap()),
             alpn: vec![ALPN_MESH.to_vec()],
         };
         let mut config = crate::tls::client_config(&stranger, &crate::tls::SystemRoots::none()).unwrap();

@@ -5,7 +5,7 @@ pub mod identity;
 use tidegate_cloud::IdentityConfig;
 use tidegate_wire_core::{Cloud, ProviderInfo};
 
-use self::identity::{Audience, Identity, is_plain};
+use self::identity::{Audience, Identity, IdentityKind, is_plain};
 use super::credential::CredentialConfig;
 use super::settings::{ProviderConfig, ServiceKind};
 use crate::document::Place;
@@ -91,6 +91,10 @@ impl Validator<'_> {
                 return None;
             }
         };
+        if identity.kind == IdentityKind::Oauth && credential.secret.is_none() && raw.tls.cert.is_none() {
+            self.error(place.get("identity"), "the client has no secret", "add `credentials: [env:NAME]`, or a certificate under `tls`");
+            return None;
+        }
         Some((self.identity(identity, audience, credential.secret.take(), place.get("identity"))?, credential))
     }
 }

@@ -13,7 +13,8 @@ use super::cloud::identity::Identity;
 use super::headers::Header;
 use super::pass_through::{PassThrough, PassThroughRoute};
 use super::server::ServerConfig;
-use super::settings::{ProviderConfig, ProviderTls};
+use super::settings::ProviderConfig;
+use super::tls::ProviderTls;
 use crate::permissive;
 use crate::resource::issuer::IssuerConfig;
 use crate::validator::{Disabled, validate_body};
@@ -74,6 +75,7 @@ fn of_provider(raw: &ProviderConfig) -> Inspection {
         }
     }
     found.host_secrets.extend(raw.identity_spec.as_ref().map(|_| "the token of its identity".to_owned()));
+    found.host_secrets.extend(raw.tls.cert.as_ref().map(|path| format!("the client certificate `{}`", path.display())));
     found.host_secrets.extend(raw.pass_through.as_ref().map(|_| "pass-through requests".to_owned()));
     found.host_secrets.extend(raw.token_exchange.as_ref().map(|_| "the tokens of callers".to_owned()));
     found
@@ -113,7 +115,7 @@ fn destination(raw: &ProviderConfig) -> Destination {
         rerank_path,
         // The way there.
         proxy_spec: proxy,
-        tls: ProviderTls { extra_roots, only_extra_roots },
+        tls: ProviderTls { extra_roots, only_extra_roots, cert, key },
         allow_plain_http,
         allow_private_addresses,
         // The form in which a secret is sent. A receiver may log or echo another header, and gateways forward by headers.
@@ -193,6 +195,8 @@ fn destination(raw: &ProviderConfig) -> Destination {
         ("proxy", json!(proxy)),
         ("tls.extra_roots", json!(names(extra_roots))),
         ("tls.only_extra_roots", json!(only_extra_roots)),
+        ("tls.cert", json!(names(cert))),
+        ("tls.key", json!(names(key))),
         ("allow_plain_http", json!(allow_plain_http)),
         ("allow_private_addresses", json!(allow_private_addresses)),
         ("auth", json!(auth)),

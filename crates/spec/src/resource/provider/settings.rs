@@ -1,6 +1,5 @@
 //! The settings of a provider.
 
-use std::path::PathBuf;
 use std::time::Duration;
 
 use schemars::{JsonSchema, Schema, SchemaGenerator};
@@ -16,6 +15,7 @@ use super::credential::{Credential, CredentialConfig};
 use super::headers::{Header, ProviderHeaders};
 use super::pass_through::PassThrough;
 use super::server::ServerConfig;
+use super::tls::ProviderTls;
 use super::token_exchange::TokenExchange;
 use crate::resource::preset::JsonObject;
 use crate::resource::price::Discount;
@@ -89,7 +89,7 @@ pub struct ProviderConfig {
     /// Headers sent with every request. A value is a text, a secret such as `env:NAME`, or something about the request, such as
     /// `{ from: workspace }`.
     pub headers: Named<Header>,
-    /// CAs to trust for this provider.
+    /// CAs to trust for this provider, and a client certificate.
     pub tls: ProviderTls,
     /// Permit an `http://` address. If unset, plain HTTP is permitted to loopback addresses only.
     pub allow_plain_http: bool,
@@ -220,16 +220,6 @@ impl ServiceKind {
             Self::Guardrail | Self::Presidio | Self::Webhook => None,
         }
     }
-}
-
-/// CAs of a provider.
-#[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields, default)]
-pub struct ProviderTls {
-    /// PEM files of additional CAs, or of the server's self-signed certificate. A replaced file is read without a restart.
-    pub extra_roots: Vec<PathBuf>,
-    /// Trust only `extra_roots`, not the system's CAs.
-    pub only_extra_roots: bool,
 }
 
 /// API shape of a provider.

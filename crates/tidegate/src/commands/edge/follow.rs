@@ -53,6 +53,7 @@ pub(in crate::commands) fn services(
         pepper,
         allowed_files: files.allowed.clone(),
         skips_undecryptable: files.skips_undecryptable,
+        allows_any_certificate: files.allows_any_certificate,
         edge: settings.clone(),
     };
     let services = ControlServices { dial, compile: compile(keyring, own), read_policy: read_policy(settings) };
@@ -82,6 +83,7 @@ struct OwnSettings {
     pepper: Option<SecretString>,
     allowed_files: Option<Vec<PathBuf>>,
     skips_undecryptable: bool,
+    allows_any_certificate: bool,
     edge: EdgeSettings,
 }
 
@@ -94,6 +96,7 @@ fn compile(keyring: Option<Arc<KekStore>>, own: OwnSettings) -> Compile {
         let edge = EdgeOptions {
             allowed_files: own.allowed_files.as_deref(),
             skips_undecryptable: own.skips_undecryptable,
+            allows_any_certificate: own.allows_any_certificate,
             warn: &|warning| warnings.borrow_mut().extend([warning]),
         };
         let options =

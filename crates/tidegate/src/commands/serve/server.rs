@@ -138,7 +138,8 @@ impl Server {
         let sealing_key = KekSource::File(directory.secret_path(Secret::SealingKey));
         let keyring = KekStore::open(sealing_key.clone()).context("read the sealing key")?;
         console.config.refresh_token_key = keyring.derive_secret("tidegate 2027 refresh tokens of a server");
-        let files = ControlFiles { identity: None, kek: Some(sealing_key), allowed: None, skips_undecryptable: true };
+        let files =
+            ControlFiles { identity: None, kek: Some(sealing_key), allowed: None, skips_undecryptable: true, allows_any_certificate: true };
         let pepper = config.mesh.keys_pepper;
         let link = follow::services(&files, &mut config.edge, pepper.clone(), &services, &background)?;
         services.control = Some(ControlServices { dial, ..link.services });

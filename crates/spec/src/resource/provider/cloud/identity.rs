@@ -75,7 +75,7 @@ pub enum IdentityKind {
     AzureWorkload,
     /// An Entra application. `credentials` has its client secret.
     AzureClientSecret,
-    /// OAuth client credentials. `credentials` has the client secret.
+    /// OAuth client credentials. `credentials` has the client secret, unless `tls.cert` authenticates the client.
     Oauth,
     /// The pod's Kubernetes service account, by OpenAI's workload identity federation.
     OpenaiFederation,
@@ -169,6 +169,8 @@ fn identity_of(raw: &Identity, audience: Audience<'_>, secret: Option<Secret>) -
         return Err("`tenant_id` is neither an id nor a domain".to_owned());
     }
     match (matches!(raw.kind, AwsKeys | GoogleServiceAccount | AzureClientSecret | Oauth), &secret) {
+        // Its certificate may authenticate it (RFC 8705).
+        (true, None) if raw.kind == Oauth => {}
         (true, None) => return Err("this `type` needs its secret in the provider's `credentials`".to_owned()),
         (false, Some(_)) => return Err("this `type` has no secret, so `credentials` would be ignored".to_owned()),
         _ => {}

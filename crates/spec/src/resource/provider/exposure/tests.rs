@@ -26,6 +26,8 @@ fn each_setting_of_the_destination_changes_its_digest_and_no_other_does() {
         json!({ "dialect": "gemini" }),
         json!({ "tls": { "extra_roots": ["a"] } }),
         json!({ "tls": { "only_extra_roots": true } }),
+        json!({ "tls": { "cert": "a" } }),
+        json!({ "tls": { "key": "a" } }),
         json!({ "allow_plain_http": true }),
         json!({ "allow_private_addresses": true }),
         json!({ "auth": "header:a" }),
@@ -99,7 +101,7 @@ fn every_replicated_setting_that_names_a_file_or_a_secret_is_known() {
         let naming = fields.filter(|(_, kind)| kind.contains("PathBuf") || kind.contains("SecretRef"));
         found.extend(naming.map(|(name, _)| format!("{module}.{name}")));
     }
-    let known = ["credential.secret_ref", "issuer.ca", "settings.extra_roots"];
+    let known = ["credential.secret_ref", "issuer.ca", "tls.cert", "tls.extra_roots", "tls.key"];
     assert_eq!(Vec::from_iter(found), known, "report a new one in `inspect`, and read it with `Validator::secret` or `Validator::ca_file`");
 }
 
@@ -120,7 +122,12 @@ fn mesh_of(provider: &Value) -> Vec<Resource> {
 /// What an edge makes of them, and its warnings.
 fn on_edge(resources: &[Resource], allowed_files: Option<&[PathBuf]>) -> Result<(MeshConfig, String), Vec<Problem>> {
     let warnings = RefCell::new(String::new());
-    let edge = EdgeOptions { allowed_files, skips_undecryptable: false, warn: &|warning| warnings.borrow_mut().push_str(&warning) };
+    let edge = EdgeOptions {
+        allowed_files,
+        skips_undecryptable: false,
+        allows_any_certificate: false,
+        warn: &|warning| warnings.borrow_mut().push_str(&warning),
+    };
     let open = |_: &str, _: &str| Ok("opened".into());
     let options = CompileOptions { revision: 1, region: Some("eu"), open: Some(&open), pepper: None, edge: Some(edge) };
     let mesh = compile_resources(resources.iter(), options, |_| Ok(()))?;
@@ -244,5 +251,26 @@ fn the_secret_of_a_header_is_guarded_like_a_credential() {
         assert!(warnings.contains(reason), "{warnings}");
         assert!(mesh.providers[0].resolved_headers.secret.is_empty());
         assert!(mesh.endpoints[0].drained, "the provider would reject every request");
+    }
+}
+
+#[test]
+fn an_edge_presents_only_an_allowed_certificate_and_loses_only_its_provider() {
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("client.pem");
+    let pair = rcgen::generate_simple_self_signed(["gateway.test".to_owned()]).unwrap();
+    std::fs::write(&file, pair.cert.pem() + &pair.signing_key.serialize_pem()).unwrap();
+    let allowed = [directory.path().to_owned()];
+    for (file, allowed, problem) in [
+        (file.clone(), Some(&allowed[..]), None),
+        (file.clone(), None, Some("not in `control.allowed_files`")),
+        (file.with_file_name("absent.pem"), Some(&allowed), Some("absent.pem")),
+    ] {
+        let provider = json!({ "base_url": "https://a.test", "credentials": ["none"], "tls": { "cert": file, "key": file } });
+        assert_eq!(inspect(Kind::Provider, provider.to_string().as_bytes()).host_secrets.len(), 1, "it needs `secret-admin`");
+        let (mesh, warnings) = on_edge(&mesh_of(&provider), allowed).unwrap();
+        assert!(problem.map_or(warnings.is_empty(), |problem| warnings.contains(problem)), "{warnings}");
+        assert_eq!(mesh.providers[0].tls.certificate().is_some(), problem.is_none());
+        assert_eq!(mesh.endpoints[0].drained, problem.is_some());
     }
 }
