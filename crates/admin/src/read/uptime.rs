@@ -203,7 +203,7 @@ impl UptimeReport {
                 "endpoints" => one.endpoints.join(" "),
                 "responses" => one.responses.join(", "),
                 "request_ids" => one.request_ids.join(" "),
-                "teams" => one.teams.join(" "),
+                "teams" => one.teams.join(" ") + if one.has_more_teams { " ..." } else { "" },
                 _ => String::new(),
             })
         });

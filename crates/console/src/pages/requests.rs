@@ -166,6 +166,8 @@ fn as_csv(data: &Requests) -> String {
         "person_name",
         "client_address",
         "duration_ms",
+        "organisation",
+        "workspace",
     ];
     let line = |request: &RequestSummary| {
         let RequestSummary { id, region, ending, error_type, model, endpoint, key, app, charged_usd, .. } = request.clone();
@@ -190,6 +192,8 @@ fn as_csv(data: &Requests) -> String {
             person.name,
             request.client_address.map(|address| address.to_string()).unwrap_or_default(),
             request.duration_ms.map(|millis| millis.to_string()).unwrap_or_default(),
+            request.organisation.clone().unwrap_or_default(),
+            request.workspace.clone().unwrap_or_default(),
         ]
     };
     csv::table(head, data.list.requests.iter().map(line))

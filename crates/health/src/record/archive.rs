@@ -140,7 +140,7 @@ impl Kept {
     fn add_incident(&mut self, new: Incident) {
         let last = self.incidents.get_max().filter(|(_, last)| new.start < last.end + INCIDENT_GAP).map(|(start, _)| *start);
         let begun = Incident { start: new.start, reason: new.reason, ..Incident::default() };
-        incident::extend(self.incidents.entry(last.unwrap_or(new.start)).or_insert(begun), &new);
+        incident::extend(self.incidents.entry(last.unwrap_or(new.start)).or_insert(begun), &new, incident::TEAM_BYTES);
     }
 }
 

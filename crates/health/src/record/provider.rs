@@ -96,7 +96,7 @@ impl ProviderRecord {
             };
             let whole = whole.get_or_insert_with(|| Incident { start: second, ..Incident::default() });
             whole.reason = v1::StateReason::from(status.reason) as i32;
-            incident::extend(whole, &part);
+            incident::extend(whole, &part, incident::TEAM_BYTES_OF_MINUTE);
         }
         if down == 0.0 && is_unexplained {
             self.details.unexplained_seconds += 1;

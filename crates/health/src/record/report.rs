@@ -7,6 +7,7 @@ use tidegate_proto::v1::{ErrorInterval, Incident, UptimeCount};
 use tidegate_routing::{Histogram, OutageCause, StateReason};
 
 use crate::record::history::UptimeCounts;
+use crate::record::incident::MORE_TEAMS;
 
 /// One provider in one region, over the days of a report.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -88,9 +89,12 @@ pub struct ReportedIncident {
     /// The vendor's IDs of the first 5.
     #[serde(default)]
     pub request_ids: Vec<String>,
-    /// The first 30 teams whose requests were saved or lost, as `ORGANIZATION` or `ORGANIZATION/WORKSPACE`.
+    /// The teams whose requests were saved or lost, as `ORGANIZATION` or `ORGANIZATION/WORKSPACE`.
     #[serde(default)]
     pub teams: Vec<String>,
+    /// Whether it hit more teams than could be stored: above about 350 in one minute, or 5,000 in all.
+    #[serde(default)]
+    pub has_more_teams: bool,
 }
 
 /// 5 minutes of a provider's attempts.
@@ -178,7 +182,8 @@ impl From<&Incident> for ReportedIncident {
             failed_attempts: incident.failed,
             responses: incident.responses.clone(),
             request_ids: incident.request_ids.clone(),
-            teams: incident.teams.clone(),
+            teams: incident.teams.iter().filter(|team| *team != MORE_TEAMS).cloned().collect(),
+            has_more_teams: incident.teams.iter().any(|team| team == MORE_TEAMS),
         }
     }
 }

@@ -141,11 +141,11 @@ impl NoteKind {
     /// Every kind, in the order of their numbers.
     pub const ALL: [NoteKind; 3] = [Self::Response, Self::RequestId, Self::Team];
 
-    /// How many different texts an incident keeps.
+    /// How many different texts one second of an endpoint keeps. An incident keeps as many, and more teams.
     pub const fn most(self) -> usize {
         match self {
             Self::Response | Self::RequestId => 5,
-            Self::Team => 30,
+            Self::Team => 1_000,
         }
     }
 }
@@ -166,7 +166,7 @@ pub struct Observations {
     pub all: Vec<Observation>,
     /// That of the last attempt in trouble.
     pub route: Option<ProbeRoute>,
-    /// The first few of each kind.
+    /// The first of each kind.
     pub notes: Vec<Note>,
 }
 

@@ -138,6 +138,18 @@ pub(in crate::pages) fn cells(IncidentRow { incident, ongoing, rejected, impact,
     }
 }
 
+/// A count that opens to all their names.
+fn teams(incident: &ReportedIncident) -> Markup {
+    let at_least = if incident.has_more_teams { "At least " } else { "" };
+    html! {
+        @if incident.teams.len() > NAMED_TEAMS {
+            details.teams { summary { (at_least) (format::count(incident.teams.len(), "team")) } (incident.teams.join(", ")) }
+        } @else if !incident.teams.is_empty() {
+            small title=(incident.teams.join(", ")) { (format::list(&incident.teams, NAMED_TEAMS)) }
+        }
+    }
+}
+
 pub(super) fn card(cx: &Context<'_>, catalog: &Catalog, incidents: &[IncidentRow], span: Span) -> Markup {
     let has_impact = incidents.iter().any(|row| row.impact.is_some());
     let columns =
@@ -153,9 +165,9 @@ pub(super) fn card(cx: &Context<'_>, catalog: &Catalog, incidents: &[IncidentRow
                     td { @if row.provider.is_empty() { (names) } @else { a href=(cx.link_to("/health", &row.provider)) { (names) } } }
                     (cx.mesh_cell(&row.region))
                     (cells(row))
-                    td.muted.clip.short title=([&incident.endpoints[..], &incident.teams].concat().join(", ")) {
+                    td.muted.clip.short title=(incident.endpoints.join(", ")) {
                         (format::list(&incident.endpoints, 1))
-                        @if !incident.teams.is_empty() { small { (format::list(&incident.teams, 2)) } }
+                        (teams(incident))
                     }
                     @for count in [incident.failed_attempts, incident.saved, incident.lost] {
                         td.num { (format::or_dash(Some(count).filter(|count| *count > 0 || row.impact.is_some()), format::grouped)) }
@@ -185,3 +197,5 @@ const MOST: usize = 25;
 const REJECTION_LAG_MS: u64 = 30_000;
 /// A minute is recorded when it is over, and the history is cached.
 const HISTORY_LAG_MS: u64 = 150_000;
+
+const NAMED_TEAMS: usize = 2;

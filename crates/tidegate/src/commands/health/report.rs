@@ -121,7 +121,8 @@ fn incidents(report: &UptimeReport) -> String {
         ]
     });
     let details = all.iter().map(|(.., one)| {
-        let lists = [("responses", &one.responses), ("request IDs", &one.request_ids), ("teams", &one.teams)];
+        let teams = format!("teams ({}{})", if one.has_more_teams { "at least " } else { "" }, one.teams.len());
+        let lists = [("responses", &one.responses), ("request IDs", &one.request_ids), (teams.as_str(), &one.teams)];
         let known = lists.into_iter().filter(|(_, list)| !list.is_empty());
         let lists = known.map(|(name, list)| format!("{name}: {}", list.join(", ")));
         let lines = Some(one.evidence.clone()).filter(|evidence| !evidence.is_empty()).into_iter().chain(lists);
