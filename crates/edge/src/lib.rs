@@ -18,7 +18,7 @@
 //! | `pass_through` | the paths of vendors that are relayed unread |
 //! | `batches` | runs the lines of batches, and continues those of lost edges |
 //! | `mesh` | what comes from control nodes and the region, and what goes there |
-//! | `alerts` | webhooks about budgets, unusual spend and outages |
+//! | `alerts` | notifications about budgets, unusual spend and outages |
 //! | `providers` | tokens, discovery and probes, outside of requests |
 //! | `pipeline` | one request, from its admission to the end of its response |
 //! | `records` | what is kept of requests that have ended |

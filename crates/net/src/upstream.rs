@@ -18,7 +18,7 @@ mod segments;
 
 pub use body::ResponseBody;
 pub use check::{Checked, check};
-pub use connect::{connect_for_upgrade, resolve};
+pub use connect::{allowed_addresses, connect_for_upgrade, resolve};
 pub use http1::Broken;
 pub use origin::Origin;
 pub use outgoing::Outgoing;

@@ -53,6 +53,9 @@ pub struct Limit {
     /// The model to use instead of those that this limit has no room for.
     #[serde(skip)]
     pub fallback: Option<Arc<str>>,
+    /// Further percentages above `warn_at` at which a budget sends an alert, in ascending order.
+    #[serde(skip)]
+    pub warn_again_at: Option<Arc<[u8]>>,
     /// The most by which a grant raises `amount` for one person.
     #[serde(skip)]
     pub max_grant: Option<u64>,
@@ -84,6 +87,7 @@ impl Limit {
             burst: None,
             shadow: false,
             warn_at: None,
+            warn_again_at: None,
             global: false,
             is_global_by_default: false,
             utc_offset_minutes: 0,
@@ -104,6 +108,11 @@ impl Limit {
     #[inline]
     pub fn already_spent_at(&self, now: Micros) -> u64 {
         self.already_spent.filter(|(_, until)| now < *until).map_or(0, |(spent, _)| spent)
+    }
+
+    /// All percentages at which it warns, in ascending order.
+    pub fn thresholds(&self) -> impl DoubleEndedIterator<Item = u8> {
+        self.warn_at.into_iter().chain(self.warn_again_at.as_deref().unwrap_or_default().iter().copied())
     }
 
     /// Whether it counts money that is paid afterwards.

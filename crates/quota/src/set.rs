@@ -425,7 +425,7 @@ fn out_of_range(limit: &Limit) -> Option<&'static str> {
         Some("only rates per minute have a burst: leave it out")
     } else if limit.burst.is_some_and(|burst| burst / 1_000 > limit.amount) {
         Some("the burst is more than a thousand minutes of the rate: choose a smaller one")
-    } else if limit.warn_at.is_some_and(|percent| percent == 0 || percent > 100) {
+    } else if limit.thresholds().any(|percent| percent == 0 || percent > 100) {
         Some("`warn_at` is a percentage from 1 to 100")
     } else if !(-720..=840).contains(&limit.utc_offset_minutes) {
         Some("the offset from UTC is -720 to 840 minutes")

@@ -12,7 +12,7 @@ use crate::file::{CatalogChoice, File};
 use crate::process::console::Binding;
 use crate::resource::{
     Defaults, EndpointConfig, GuardrailConfig, IssuerConfig, KeyConfig, ModelConfig, OrganisationConfig, PoolConfig, PresetConfig,
-    ProviderConfig, ServiceConfig, ServiceKind, WorkspaceConfig,
+    ProviderConfig, ServiceConfig, WorkspaceConfig,
 };
 use crate::validator::{Names, Validator};
 
@@ -115,13 +115,14 @@ impl Validator<'_> {
         let mut models = self.models(&file.models, root.get("models"));
         let shipped = (file.catalog == Some(CatalogChoice::Shipped)).then(|| self.shipped(file, &mut providers, &mut models, root));
         self.models_of_services(&providers, &mut models, root);
-        let webhooks = services.iter().filter(|service| service.kind == ServiceKind::Webhook);
+        let webhooks = services.iter().filter(|service| service.kind.receives_alerts());
         let names = Names {
             guardrails: file.guardrails.0.iter().map(|(name, _)| name.clone()).collect(),
             classes: file.classes.0.iter().map(|(name, _)| name.clone()).collect(),
             webhooks: webhooks.map(|service| service.provider.info.slug.clone()).collect(),
             ..names_of(&providers, &models)
         };
+        self.outage_receivers(&file.defaults.outage_alerts, &services, root.get("defaults").get("outage_alerts"));
         let mut endpoints = self.endpoints(endpoints, &names, whole);
         if let Some(mut shipped) = shipped {
             // The file's own entries win.

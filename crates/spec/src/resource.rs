@@ -30,8 +30,9 @@ pub use owner::{OrganisationConfig, WorkspaceConfig};
 pub use pool::{Overflow, PoolConfig};
 pub use preset::{JsonObject, PresetConfig};
 pub use provider::{
-    CredentialConfig, HeaderSource, HttpMethod, NativeBatches, PassThrough, PassThroughRoute, ProviderConfig, ProviderTls, ProxyChoice,
-    ServerConfig, ServiceConfig, ServiceKind, TokenExchange, UpstreamHttp, VariableHeader,
+    AlertEvent, AlertFilter, AlertScope, CredentialConfig, EmailConfig, HeaderSource, HttpMethod, NativeBatches, PassThrough,
+    PassThroughRoute, ProviderConfig, ProviderTls, ProxyChoice, ServerConfig, ServiceConfig, ServiceKind, TokenExchange, UpstreamHttp,
+    VariableHeader,
 };
 pub use rules::{CacheMode, Rules};
 pub use tidegate_routing::MAX_STANDBY;

@@ -64,7 +64,9 @@ struct Row {
     id: Option<String>,
     /// The percentage of use from which it warns.
     warn_at: Option<u8>,
-    /// The webhooks that get its alerts.
+    /// All percentages at which it warns. `warn_at` is the lowest.
+    thresholds: Vec<u8>,
+    /// The receivers that get its alerts.
     alerts: Vec<String>,
     #[serde(skip)]
     is_per_edge: bool,
@@ -163,6 +165,7 @@ fn rows(cx: &Context<'_>, catalog: &Catalog, entry: &Entry, users: &Range<usize>
         user_count: if entry.is_per_user() { entry.counters.len() } else { 0 },
         id: entry.is_per_user().then(|| entry.id()),
         warn_at: limit.warn_at,
+        thresholds: limit.thresholds().collect(),
         alerts: alerts.clone(),
         is_per_edge: place.is_edge,
         share: entry.share(),

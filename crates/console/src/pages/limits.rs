@@ -61,7 +61,7 @@ pub(super) fn fields(spec: &Value, managers: Managers<'_>, sent: &Params) -> Mar
                 (ui::field("Unit", html! { select name="new.unit" { @for amount in AMOUNTS { option value=(amount.name) selected[sent.get("new.unit") == Some(amount.name)] { (amount.label) } } } }))
                 (ui::field("For whom", html! { select name="new.share" { @for share in SHARES { option value=(share.name) selected[sent.get("new.share") == Some(share.name)] { (share.label) } } } }))
                 (ui::field("Models, separated by commas", html! { input name="new.models" value=[sent.get("new.models")] placeholder="All models"; }))
-                (ui::field("Warn from, percent", html! { input name="new.warn_at" value=[sent.get("new.warn_at")] inputmode="numeric"; }))
+                (ui::field("Warn from, percent", html! { input name="new.warn_at" value=[sent.get("new.warn_at")] placeholder="50, 80"; }))
             }
         }
     }
@@ -105,11 +105,22 @@ pub(super) fn apply(spec: &mut Value, form: &Params) -> Result<()> {
     Ok(())
 }
 
+/// The value of `warn_at` for percentages that are separated by commas.
+pub(super) fn thresholds(text: Option<&str>) -> Result<Option<Value>> {
+    let Some(text) = text else { return Ok(None) };
+    let percent = |word: &str| word.trim().parse::<u8>().ok().filter(|percent| *percent <= 100);
+    match text.split(',').map(percent).collect::<Option<Vec<u8>>>().as_deref() {
+        Some([only]) => Ok(Some(json!(only))),
+        Some(all) => Ok(Some(json!(all))),
+        None => Err(AdminError::bad_request("\"Warn from\" is a percentage, or several such as `50, 80`. Write at most 100.")),
+    }
+}
+
 fn added(form: &Params) -> Result<Option<Value>> {
     let is_per_user = form.choice("new.share", &SHARES)?.is_some_and(|share| share.value);
     let models: Vec<&str> = form.get("new.models").unwrap_or_default().split(',').map(str::trim).filter(|name| !name.is_empty()).collect();
     let scope = [("per_user", is_per_user.then_some(json!(true))), ("models", (!models.is_empty()).then(|| json!(models)))];
-    let options = scope.into_iter().chain([("warn_at", form.number::<u8>("new.warn_at")?.map(Value::from))]);
+    let options = scope.into_iter().chain([("warn_at", thresholds(form.get("new.warn_at"))?)]);
     let options: Vec<(&str, Value)> = options.filter_map(|(name, value)| Some((name, value?))).collect();
     let unit = form.choice("new.unit", &AMOUNTS)?.unwrap_or(AMOUNTS[0]);
     match form.get("new.amount") {

@@ -332,6 +332,11 @@ impl Principal {
         Self { disabled: true, ..self.with_person(self.person.clone()) }
     }
 
+    /// A copy for work that outlasts a request which only borrows it.
+    pub(crate) fn detached(&self) -> Self {
+        self.with_person(self.person.clone())
+    }
+
     /// The same key without its account, which is made again for this version of its person.
     fn with_person(&self, person: Option<Arc<Person>>) -> Self {
         Self {

@@ -28,15 +28,19 @@ pub(crate) struct Issuers {
     pub(crate) unreported: Mutex<HashMap<Arc<str>, Holder>>,
     /// What has been in that list lately. Two tokens of one person may have different addresses.
     listed: Cache<(String, String, u64, u64), ()>,
+    /// By their IDs, the e-mail addresses in the holders' tokens. A standalone edge has no other source.
+    addresses: Cache<String, Arc<str>>,
 }
 
 /// Without a principal if no mapping gives the token access.
 type Holder = (Option<Arc<Principal>>, RecordToken);
 
-struct Verified {
-    principal: Arc<Principal>,
+pub(crate) struct Verified {
+    pub(crate) principal: Arc<Principal>,
+    /// The fingerprint of its mapping.
+    pub(crate) mapping: u64,
     /// Unix seconds.
-    expires: u64,
+    pub(crate) expires: u64,
     /// The ID of its holder, then those that other subject claims give them. Disabling any of them rejects the token.
     ids: Vec<PersonId>,
     /// The names that their entry in a directory may have, and the entry by which the mapping was chosen.
@@ -90,11 +94,17 @@ impl Issuers {
             principals: Cache::new(Eviction::above(REMEMBERED)),
             unreported: Mutex::default(),
             listed: Cache::new(Eviction::above(REMEMBERED).or_after(LISTED_FOR)),
+            addresses: Cache::new(Eviction::above(REMEMBERED)),
         }))
     }
 
     /// The holder of `token`. [`AuthFailure::Unknown`] if it is no JWT.
     pub(crate) fn authenticate(&self, token: &[u8], people: &People, now: u64) -> Result<Arc<Principal>, AuthFailure> {
+        Ok(Arc::clone(&self.verified(token, people, now)?.principal))
+    }
+
+    /// The same with what the token says.
+    pub(crate) fn verified(&self, token: &[u8], people: &People, now: u64) -> Result<Arc<Verified>, AuthFailure> {
         let hash = *blake3::hash(token).as_bytes();
         let verified = match self.tokens.get(&hash).filter(|known| known.is_current(people)) {
             Some(known) => known,
@@ -106,7 +116,7 @@ impl Issuers {
         if verified.ids.iter().any(|id| people.is_disabled(id)) {
             return Err(AuthFailure::PersonDisabled);
         }
-        Ok(Arc::clone(&verified.principal))
+        Ok(verified)
     }
 
     /// Whether it is a JWT that says it is from one of the issuers and for this gateway. Nothing is verified.
@@ -144,6 +154,11 @@ impl Issuers {
         let (policy, membership) = issuer.grants.get(mapping)?.clone();
         let person = people.stored(&PersonId::new(&issuer.config.issuer, subject)).cloned();
         Some(Principal::of_token(usage_key, person, policy, membership))
+    }
+
+    /// The e-mail address in the last token that was counted under this ID.
+    pub(crate) fn address_of(&self, usage_key: &str) -> Option<Arc<str>> {
+        self.addresses.get(&usage_key.to_owned())
     }
 
     /// One identity provider can have an entry for each audience.
@@ -189,6 +204,9 @@ impl Issuers {
             return Err(AuthFailure::Unmapped);
         };
 
+        if !report.name.is_empty() {
+            self.addresses.insert(&report.token_id, report.name.as_str().into());
+        }
         if mappings.len() > 1 {
             report.mapping = mappings[mapping].fingerprint();
         }
@@ -197,7 +215,7 @@ impl Issuers {
         let key = (number, mapping, id.subject().to_owned());
         let principal = self.principals.get_current(&key, |known| is_current(known, &id, people), new);
         self.note_holder(Some(Arc::clone(&principal)), person, report);
-        Ok(Verified { principal, expires, ids, directory_names, listing })
+        Ok(Verified { principal, mapping: mappings[mapping].fingerprint(), expires, ids, directory_names, listing })
     }
 
     fn note_holder(&self, principal: Option<Arc<Principal>>, person: Option<&Arc<Person>>, token: RecordToken) {

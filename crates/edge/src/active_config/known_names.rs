@@ -110,7 +110,7 @@ impl KnownNames {
                 names.open_ended.push(slug);
             }
         }
-        let webhooks = config.policies.services.iter().filter(|service| service.kind == ServiceKind::Webhook);
+        let webhooks = config.policies.services.iter().filter(|service| service.kind.receives_alerts());
         names.webhooks = webhooks.map(|service| service.provider.info.slug.as_str().into()).collect();
         names.classes = config.policies.classes.iter().map(|(name, _)| format!("auto/{name}")).collect();
         names

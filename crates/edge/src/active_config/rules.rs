@@ -21,11 +21,11 @@ use crate::config::{CacheMode, GuardrailConfig, Rules};
 #[derive(Debug, Default)]
 pub(crate) struct ActiveRules {
     pub(crate) guardrails: Option<Arc<Guardrails>>,
-    /// Webhooks, each with the level that names it; `None` is the mesh.
+    /// Receivers of alerts, each with the level that names it; `None` is the mesh.
     pub(crate) alerts: Vec<(Option<Scope>, String)>,
     /// Whom to ask about a spent budget, from the top level down.
     pub(crate) contacts: Vec<(Option<Scope>, String)>,
-    /// `None` if there is no webhook, or spend alerts are off.
+    /// `None` if there is no receiver, or spend alerts are off.
     pub(crate) spend_alert: Option<SpendAlert>,
     pub(crate) tags: CostTags,
     pub(crate) cache: CacheMode,
@@ -41,6 +41,13 @@ pub(crate) struct ActiveRules {
     pub(crate) mcp_tools: Vec<Vec<String>>,
     /// The client must be in a range of each list.
     pub(crate) allowed_addresses: Vec<Vec<AddressRange>>,
+}
+
+impl ActiveRules {
+    /// Whom to ask about a budget of this level: the contact of the level, or else the nearest above it.
+    pub(crate) fn contact(&self, level: Scope) -> Option<&str> {
+        self.contacts.iter().rfind(|(scope, _)| scope.is_none_or(|scope| scope >= level)).map(|(_, contact)| contact.as_str())
+    }
 }
 
 /// When the spend of an hour is unusual.

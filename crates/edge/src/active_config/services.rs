@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use secrecy::ExposeSecret;
 use tidegate_runtime::cache::{Cache, Eviction};
 
 use super::state::Provider;
@@ -28,6 +29,11 @@ impl Service {
     pub(crate) fn new(config: &ServiceConfig, provider: Provider) -> Self {
         let spans = Cache::new(Eviction::above(REMEMBERED_SPANS).or_after(Duration::from_secs(3_600)));
         Self { config: config.clone(), provider, spans }
+    }
+
+    /// That of its first credential.
+    pub(crate) fn secret(&self) -> Option<&str> {
+        Some(self.config.provider.credentials.first()?.secret.as_ref()?.expose_secret())
     }
 }
 

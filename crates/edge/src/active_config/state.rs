@@ -25,13 +25,14 @@ use http::{HeaderName, HeaderValue};
 use secrecy::{ExposeSecret, SecretString};
 use tidegate_cloud::Identity;
 use tidegate_health::edge::Routing;
+use tidegate_identity::PersonId;
 use tidegate_ledger::PriceOption;
 use tidegate_routing::{CredentialIndex, Endpoint, EndpointId, EndpointIndex, Health, ModelIndex, Snapshot, Tier, Timestamp};
 use tidegate_runtime::cache::Cache;
 use tidegate_runtime::tls::CertificateInfo;
 use tidegate_wire::{Failure, nonstandard_tier};
 
-use crate::active_config::auth::Owners;
+use crate::active_config::auth::{Owners, Principal};
 use crate::active_config::issuers::Issuers;
 pub(crate) use crate::active_config::known_names::NameKind;
 use crate::active_config::services::Services;
@@ -96,6 +97,18 @@ impl RoutingState {
             endpoints: self.snapshot.endpoints().iter().zip(&self.targets).map(|(spec, target)| target.to_config(spec)).collect(),
             ..self.config.clone()
         }
+    }
+
+    /// What the console calls the person of a token or personal key: their e-mail address or name, or else their subject.
+    pub(crate) fn person_name(&self, principal: &Principal) -> Option<String> {
+        if !principal.is_person() {
+            return None;
+        }
+        let person = principal.person.as_deref();
+        let stored = person.map(|person| person.record.name.clone()).filter(|name| !name.is_empty());
+        let of_token = || Some(self.issuers.as_ref()?.address_of(&principal.public_id)?.to_string());
+        let subject = || person.map(|person| person.id.subject()).or_else(|| Some(PersonId::split_usage_key(&principal.public_id)?.1));
+        stored.or_else(of_token).or_else(|| subject().map(str::to_owned))
     }
 
     pub(crate) fn target(&self, endpoint: EndpointIndex) -> &Arc<Target> {

@@ -3,10 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use serde_json::{Value, json};
-use tidegate_ledger::UnixMillis;
-
-use crate::active_config::auth::Principal;
 use crate::shared::Shared;
 
 /// Runs until it is dropped.
@@ -21,19 +17,9 @@ pub(super) async fn watch(shared: Arc<Shared>) {
         shared.spend.quotas.metrics.keys_expiring.set(expiring.len() as i64);
         for key in expiring {
             let account = key.resolve(&shared.state.load().owners);
-            account.rules.iter().flat_map(|rules| &rules.alerts).for_each(|(_, webhook)| alerts.raise_expiry(key, webhook));
+            account.rules.iter().flat_map(|rules| &rules.alerts).for_each(|(_, receiver)| alerts.raise_expiry(key, receiver));
         }
     }
-}
-
-/// The text and the data of its event.
-pub(super) fn describe(key: &Principal) -> (String, Value) {
-    let expires_at = UnixMillis(key.expires_at * 1_000);
-    let text = format!("The API key `{}` is in use, and expires at {expires_at}. Extend or replace it, or its clients get 401.", key.name);
-    (
-        text,
-        json!({ "key": &*key.public_id, "name": &*key.name, "workspace": key.membership.workspace.as_deref(), "expires_at": expires_at }),
-    )
 }
 
 const EVERY: Duration = Duration::from_secs(5);

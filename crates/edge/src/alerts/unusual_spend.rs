@@ -39,7 +39,7 @@ async fn check(shared: &Shared, spender: Spender) -> Option<()> {
     let account = principal.account();
     let key_name = (!principal.is_person()).then(|| Arc::clone(&principal.name));
     let spend = UnusualSpend { id: Arc::clone(&spender.id), key_name, workspace: account.workspace.clone(), growth };
-    shared.spend.quotas.alerts.raise_spend(spend, account.rules.as_ref()?.alerts.iter().map(|(_, webhook)| webhook));
+    shared.spend.quotas.alerts.raise_spend(spend, principal, account.rules.as_ref()?.alerts.iter().map(|(_, receiver)| receiver));
     Some(())
 }
 

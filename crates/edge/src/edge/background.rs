@@ -7,7 +7,7 @@ use tidegate_runtime::Tasks;
 use tidegate_runtime::ops::Readiness;
 
 use super::uptime_file;
-use crate::alerts::{unusual_spend, webhooks};
+use crate::alerts::{self, unusual_spend};
 use crate::api::operations::EdgeSource;
 use crate::config::ControlLinkConfig;
 use crate::mesh::control_link::{Attached, ControlServices, Link, Offload};
@@ -63,7 +63,7 @@ impl Background<'_> {
         }
     }
 
-    /// Starts token renewal, webhooks and model discovery. Waits briefly for the first discovery.
+    /// Starts token renewal, alerts and model discovery. Waits briefly for the first discovery.
     pub(super) async fn contact_providers(&self) {
         let Self { shared, readiness, tasks, .. } = *self;
         if shared.config.control.is_none() {
@@ -73,7 +73,7 @@ impl Background<'_> {
         if shared.config.control.is_some() {
             renewal::until_shutdown(tasks, "token-holders", crate::mesh::token_holders::report(Arc::clone(shared)));
         }
-        webhooks::start(Arc::clone(shared), tasks);
+        alerts::start(Arc::clone(shared), tasks);
         tasks.spawn("spend-alerts", unusual_spend::run(Arc::clone(shared), tasks.shutdown().clone()));
         let (first_discovery, discovered) = tokio::sync::oneshot::channel();
         tasks.spawn("servers", servers::run(Arc::clone(shared), tasks.clone(), first_discovery));

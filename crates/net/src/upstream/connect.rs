@@ -105,7 +105,7 @@ async fn tcp(origin: &Origin) -> Result<TcpStream, ConnectError> {
         Some(proxy) => Box::pin(proxy.connect(&format!("{}:{}", origin.uri_authority.host(), origin.port)))
             .await
             .map_err(|error| (error.to_string(), Shortage::of(&error).or_else(Shortage::now))),
-        None => first_connected(shuffled(allowed(origin, &resolve(origin).await?)?)).await.map(|(stream, took)| {
+        None => first_connected(allowed_addresses(origin).await?).await.map(|(stream, took)| {
             // A sidecar on this machine says nothing about the distance.
             if stream.peer_addr().is_ok_and(|peer| !peer.ip().is_loopback()) {
                 origin.note_connect_time(took);
@@ -145,6 +145,11 @@ async fn attempt(address: SocketAddr, has_ipv4: bool) -> Result<(TcpStream, Dura
             .map_err(|error| (format!("{address}: {error}"), Shortage::of(&error).filter(counts))),
         Err(_) => Err((format!("{address}: no response within {PER_ADDRESS:?}"), None)),
     }
+}
+
+/// The addresses of the origin's host that may be connected to, in the order in which to try them.
+pub async fn allowed_addresses(origin: &Origin) -> Result<Vec<SocketAddr>, ConnectError> {
+    Ok(shuffled(allowed(origin, &resolve(origin).await?)?))
 }
 
 /// The addresses of the origin's host. An address literal may end in a dot, as a name may; it is not looked up in the DNS.

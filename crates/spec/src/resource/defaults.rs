@@ -58,7 +58,7 @@ pub struct Defaults {
     /// Longest life of an API key's secret, such as `90d`. New keys expire within it, and only a rotation extends a key beyond it. Existing keys
     /// keep their expiry until they are rotated. Default: no limit.
     pub max_key_lifetime: Option<Duration>,
-    /// Slugs of the webhooks that are told when a model becomes unavailable or the server has a problem, and when that is over.
+    /// Slugs of the receivers that are told when a provider is down, a model is unavailable or the server has a problem, and when that is over.
     pub outage_alerts: Vec<String>,
     /// Guardrails, alerts and other features for every request.
     pub rules: Rules,

@@ -133,7 +133,7 @@ impl Validator<'_> {
     }
 
     fn external(&mut self, raw: &GuardrailConfig, services: &[ServiceConfig], place: Place<'_>) -> Option<ExternalCheck> {
-        let checking = || services.iter().filter(|service| service.kind != ServiceKind::Webhook);
+        let checking = || services.iter().filter(|service| !service.kind.receives_alerts());
         let service = checking().find(|service| Some(&service.provider.info.slug) == raw.service.as_ref());
         let kind = service.map(|service| service.kind);
         if let (Some(slug), None) = (&raw.service, kind) {

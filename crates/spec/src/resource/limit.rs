@@ -1,10 +1,12 @@
 //! Rate limits and budgets as they are written.
 
 use std::collections::BTreeSet;
+use std::fmt;
 use std::sync::Arc;
 
-use schemars::JsonSchema;
+use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::Deserialize;
+use serde::de::{self, Deserializer, SeqAccess, Visitor, value::SeqAccessDeserializer};
 use tidegate_ledger::Money;
 use tidegate_quota::{Dimension, Limit, Scope, TokenKind, Window};
 
@@ -71,8 +73,8 @@ pub(super) struct WrittenLimit {
     exclude_cache_reads: bool,
     /// Count and report, but never reject.
     shadow: bool,
-    /// Usage percentage from which warnings appear in logs and metrics. A budget then sends an alert.
-    warn_at: Option<u8>,
+    /// Usage percentage from which warnings appear in logs and metrics, or a list of them. A budget sends an alert at each.
+    warn_at: Option<Percentages>,
     /// Share the limit across all regions of a mesh. Otherwise each region gets the full amount. Default: `true` for US dollars, else `false`.
     global: Option<bool>,
     /// The time zone in which a budget's days begin, such as `Europe/Berlin`. It follows summer time. Default: UTC.
@@ -104,6 +106,7 @@ impl Convert<Limit> for WrittenLimit {
         if self.already_spent.is_some() != self.already_spent_until.is_some() {
             return Err("`already_spent` and `already_spent_until` belong together\ngive both, or neither".to_owned());
         }
+        let thresholds = self.warn_at.map(|Percentages(all)| all).unwrap_or_default();
         Ok(Limit {
             already_spent: self.already_spent.zip(self.already_spent_until.map(|seconds| seconds * 1_000_000)),
             time_zone: self.time_zone.as_ref().map(|name| name.parse().map_err(|_| unknown(name))).transpose()?,
@@ -115,7 +118,8 @@ impl Convert<Limit> for WrittenLimit {
             excludes_cache_reads: self.exclude_cache_reads,
             burst: self.burst,
             shadow: self.shadow,
-            warn_at: self.warn_at,
+            warn_at: thresholds.first().copied(),
+            warn_again_at: (thresholds.len() > 1).then(|| thresholds.iter().skip(1).copied().collect()),
             global: self.global.unwrap_or(dimension.is_spend()),
             is_global_by_default: self.global.is_none() && dimension.is_spend(),
             utc_offset_minutes: self.utc_offset_minutes,
@@ -177,6 +181,51 @@ impl Validator<'_> {
                 self.error(at, "a pattern with a comma", "make each pattern an item of the list");
             }
         }
+    }
+}
+
+/// One percentage, or a list of them.
+struct Percentages(BTreeSet<u8>);
+
+impl<'de> Deserialize<'de> for Percentages {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        struct Either;
+
+        impl<'de> Visitor<'de> for Either {
+            type Value = BTreeSet<u8>;
+
+            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str("a percentage such as `80`, or a list such as `[50, 80]`")
+            }
+
+            fn visit_u64<E: de::Error>(self, number: u64) -> Result<Self::Value, E> {
+                Ok([u8::try_from(number).map_err(|_| E::invalid_value(de::Unexpected::Unsigned(number), &self))?].into())
+            }
+
+            fn visit_str<E: de::Error>(self, text: &str) -> Result<Self::Value, E> {
+                Ok([text.parse().map_err(|_| E::invalid_value(de::Unexpected::Str(text), &self))?].into())
+            }
+
+            fn visit_seq<A: SeqAccess<'de>>(self, items: A) -> Result<Self::Value, A::Error> {
+                Deserialize::deserialize(SeqAccessDeserializer::new(items))
+            }
+        }
+
+        deserializer.deserialize_any(Either).map(Self)
+    }
+}
+
+impl JsonSchema for Percentages {
+    fn inline_schema() -> bool {
+        true
+    }
+
+    fn schema_name() -> std::borrow::Cow<'static, str> {
+        "Percentages".into()
+    }
+
+    fn json_schema(generator: &mut SchemaGenerator) -> Schema {
+        schemars::json_schema!({ "anyOf": [generator.subschema_for::<u8>(), generator.subschema_for::<Vec<u8>>()] })
     }
 }
 

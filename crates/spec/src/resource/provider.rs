@@ -1,12 +1,14 @@
 //! Providers: a built-in entry with the operator's changes, and the accounts there.
 
 mod address;
+mod alert_settings;
 pub mod cloud;
 pub mod credential;
 pub(crate) mod exposure;
 mod header_rules;
 mod headers;
 mod pass_through;
+mod receiver;
 mod regions;
 mod relayed;
 mod server;
@@ -14,6 +16,7 @@ mod settings;
 pub(crate) mod tls;
 mod token_exchange;
 
+pub use alert_settings::{AlertEvent, AlertFilter, AlertScope, EmailConfig};
 pub use credential::CredentialConfig;
 pub use exposure::{Inspection, inspect};
 pub use headers::{Header, HeaderSource, ProviderHeaders, VariableHeader};
@@ -69,7 +72,7 @@ impl Validator<'_> {
         slug.clone_into(&mut info.slug);
         match raw.service {
             Some(ServiceKind::Guardrail) => info.auth = AuthScheme::Header("x-api-key".to_owned()),
-            Some(ServiceKind::Webhook) => info.auth = AuthScheme::None,
+            Some(ServiceKind::Webhook | ServiceKind::Teams | ServiceKind::Pagerduty | ServiceKind::Email) => info.auth = AuthScheme::None,
             // The credential is for the authorization server.
             Some(ServiceKind::Mcp) if raw.token_exchange.is_some() => info.auth = AuthScheme::None,
             Some(ServiceKind::Presidio | ServiceKind::Mcp | ServiceKind::PassThrough) | None => {}
@@ -78,7 +81,8 @@ impl Validator<'_> {
         info.quirks.correct(&raw.quirks);
         info.inherits = shipped.map(|shipped| shipped.slug.clone());
         info.corrections = OwnCorrections { provider: raw.quirks.clone(), models: self.models_of_provider(raw, place.get("models")) };
-        let Some(base_url) = raw.base_url.as_ref().or(shipped.map(|shipped| &shipped.base_url)) else {
+        let of_service = (raw.service == Some(ServiceKind::Pagerduty)).then_some(receiver::PAGERDUTY_URL);
+        let Some(base_url) = raw.base_url.as_deref().or(of_service).or(shipped.map(|shipped| shipped.base_url.as_str())) else {
             let problem = place.problem(format!("`{slug}` does not ship with Tidegate and has no `base_url`"));
             let known: Vec<&str> = ProviderCatalog::shipped().iter().map(|known| known.slug.as_str()).collect();
             let near = suggest::nearest(slug, known).map(|near| format!("did you mean the shipped provider `{near}`?"));
@@ -92,6 +96,7 @@ impl Validator<'_> {
         if (info.inherits.as_deref() == Some("llama.cpp") || raw.server.is_some()) && info.base_url.matches('/').count() == 2 {
             info.base_url.push_str("/v1");
         }
+        self.receiver(raw, &mut info, place)?;
         let host = self.address(raw, &info.base_url, place.get("base_url"))?;
         let loopback = host == Host::Loopback;
         for (key, path, usual) in [

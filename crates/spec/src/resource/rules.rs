@@ -20,14 +20,14 @@ use crate::value::As;
 pub struct Rules {
     /// Names of the guardrails that apply.
     pub guardrails: Vec<String>,
-    /// Slugs of the webhooks that get the budget alerts and spend alerts of this level and those below it.
+    /// Slugs of the receivers that get the budget alerts and spend alerts of this level and those below it.
     pub alerts: Vec<String>,
     /// The least US dollars that a key or person must spend in an hour for a spend alert. The level nearest to the key decides. Default: 10.
     #[serde(with = "As::<Option<Dollars>>")]
     pub spend_alert_minimum: Option<u64>,
     /// A spend alert needs this many times the usual spend of that hour of the day. 0 sends none. Default: 3.
     pub spend_alert_factor: Option<u32>,
-    /// Whom the error of a spent budget tells to ask, such as an e-mail address. The level of the budget decides, or else the nearest above it.
+    /// Whom to ask about a spent budget, such as an e-mail address. Its error names them, and alerts by e-mail go to them. The level of the budget decides, or else the nearest above it.
     pub budget_contact: Option<String>,
     /// Cost tags of every request, such as `{cost_center: 4711}`. At most 8. Of two values for a name, the level nearest to the key wins.
     pub tags: BTreeMap<String, String>,
@@ -118,7 +118,7 @@ impl Validator<'_> {
 
     pub(super) fn webhooks(&mut self, slugs: &[String], names: &Names, place: Place<'_>) {
         for (index, slug) in slugs.iter().enumerate() {
-            self.reference(slug, &names.webhooks, "provider with `service: webhook` named", "providers", place.item(index));
+            self.reference(slug, &names.webhooks, "receiver of alerts named", "providers", place.item(index));
         }
     }
 

@@ -18,7 +18,7 @@ OWN_MODEL = "Qwen/Qwen3-32B"
 
 
 class World(loopback.Server):
-    """`/NAME/v1` is a provider, `/services` a webhook and `/login` the OpenID provider."""
+    """`/NAME/v1` is a provider, `/services` a webhook, `/teams` a workflow of Teams, `/pagerduty` the Events API, and `/login` the OpenID provider."""
 
     def __init__(self) -> None:
         super().__init__(Handler)
@@ -29,6 +29,9 @@ class World(loopback.Server):
         self.credentials: dict[str, str] = {}
         self.headers: dict[str, Message] = {}
         self.events: list[dict[str, Any]] = []
+        # Each with the path and query that it was sent to.
+        self.cards: list[tuple[str, dict[str, Any]]] = []
+        self.pages: list[dict[str, Any]] = []
         self.signing_key = ec.generate_private_key(ec.SECP256R1())
         # By `sub`, the claims that a refresh returns. Whoever is missing has left.
         self.people: dict[str, dict[str, Any]] = {}
@@ -70,11 +73,20 @@ class Handler(loopback.Handler):
         elif name == "services":
             self.server.events.append(json.loads(body))
             self.respond({})
+        elif name == "teams":
+            self.server.cards.append((self.path, json.loads(body)))
+            self.respond({}, 202)
+        elif name == "pagerduty":
+            self.server.pages.append(json.loads(body))
+            self.respond({"status": "success"}, 202)
         else:
             self.complete(name, json.loads(body))
 
     def issue_tokens(self, form: dict[str, str]) -> None:
         world = self.server
+        if form.get("grant_type") == "client_credentials":
+            self.respond({"access_token": f"for-{form['scope']}", "token_type": "Bearer", "expires_in": 3_600})
+            return
         if "code" in form:
             # The test passes the claims as the code.
             claims = json.loads(form["code"])
@@ -90,7 +102,7 @@ class Handler(loopback.Handler):
                 return
         refresh_token = uuid.uuid4().hex
         world.refresh_tokens[refresh_token] = claims["sub"]
-        self.respond({"id_token": world.token(claims), "refresh_token": refresh_token})
+        self.respond({"access_token": "opaque", "token_type": "Bearer", "id_token": world.token(claims), "refresh_token": refresh_token})
 
     def complete(self, provider: str, request: dict[str, Any]) -> None:
         self.server.requests[provider] += 1

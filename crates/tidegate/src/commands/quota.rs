@@ -189,8 +189,9 @@ fn title(bound: &Bound) -> String {
     if let Some(provider) = &limit.provider {
         let _ = write!(title, " · only at {provider}");
     }
-    if let Some(percent) = limit.warn_at {
-        let _ = write!(title, " · warns at {percent} %");
+    let thresholds: Vec<String> = limit.thresholds().map(|percent| percent.to_string()).collect();
+    if !thresholds.is_empty() {
+        let _ = write!(title, " · warns at {} %", thresholds.join(", "));
     }
     if limit.dimension.is_spend() && limit.funding == Funding::Prepaid {
         title.push_str(" · prepaid");

@@ -93,7 +93,7 @@ pub(super) fn table(cx: &Context<'_>, limits: &[Vec<Row>]) -> Markup {
                     td.wide-cell { (meters(cx, places)) }
                     td { (forecast(row)) }
                     td { (format::or_dash(row.resets_at, |at| format::time(at.0))) }
-                    td.muted { @if row.alerts.is_empty() { "No webhook" } @else { (format::list(&row.alerts, 2)) small { @if let Some(percent) = row.warn_at { "at " (percent) "% and " } "when used up" } } }
+                    td.muted { @if row.alerts.is_empty() { "No receiver" } @else { (format::list(&row.alerts, 2)) small { @if !row.thresholds.is_empty() { "at " (row.thresholds.iter().map(|percent| format!("{percent}%")).collect::<Vec<_>>().join(", ")) " and " } "when used up" } } }
                     td.num { (ui::money(usd(row.limit_micro_usd))) }
                     @for amount in [used, used.map(|used| row.users.first().map_or(row.limit_micro_usd, |user| user.limit_micro_usd).saturating_sub(used))] {
                         td.num { @if let Some(amount) = amount { (ui::money(usd(amount))) } @else { (format::DASH) } }

@@ -20,7 +20,7 @@ use crate::ui::{self, format};
 
 const SEALED: &str = "sealed";
 const NONE: &str = "none";
-const WEBHOOK: Option<ProviderKind> = Some(ProviderKind::Service(&["webhook"]));
+const WEBHOOK: Option<ProviderKind> = Some(super::sections::RECEIVER);
 
 /// The names of those that have a stored secret.
 fn sealed(target: &Target) -> Vec<String> {
@@ -50,8 +50,8 @@ pub(super) fn fields(cx: &Context<'_>, target: &Target) -> Markup {
             div.field {
                 (ui::field("The secret is", html! {
                     select name="credential" {
-                        option value="path" { "The secret end of the URL" }
-                        option value="signing" selected[name == Some("signing")] { "The key that signs alerts" }
+                        option value="path" { "The URL or its end, the integration key, or the password" }
+                        option value="signing" selected[name == Some("signing")] { "The key that signs a webhook's alerts" }
                     }
                 }))
             }

@@ -38,6 +38,8 @@ pub(super) enum ProviderKind {
     Service(&'static [&'static str]),
 }
 
+pub(super) const RECEIVER: ProviderKind = ProviderKind::Service(&["webhook", "teams", "pagerduty", "email"]);
+
 const PROVIDER: Section = Section {
     name: "providers",
     title: "Providers",
@@ -185,11 +187,21 @@ pub(super) const SECTIONS: &[Section] = &[
     },
     Section {
         name: "webhooks",
-        title: "Webhooks",
-        noun: "webhook",
-        about: "Receivers of alerts. `outage_alerts` of the defaults subscribes one to outages, and `rules.alerts` to budgets and spend.",
-        provider: Some(ProviderKind::Service(&["webhook"])),
-        first: &["base_url", "allow_private_addresses", "allow_plain_http"],
+        title: "Alert receivers",
+        noun: "receiver",
+        about: "Slack and other webhooks, Teams, PagerDuty and e-mail. `outage_alerts` of the defaults subscribes one to outages, and `rules.alerts` to budgets and spend.",
+        provider: Some(RECEIVER),
+        first: &[
+            "service",
+            "base_url",
+            "filter.events",
+            "filter.scopes",
+            "filter.from_percent",
+            "email.from",
+            "email.to",
+            "allow_private_addresses",
+            "allow_plain_http",
+        ],
         examples: ("slack", &[("base_url", "https://hooks.slack.com/services")]),
         ..PROVIDER
     },
@@ -300,12 +312,14 @@ impl Section {
                 || match self.provider {
                     None => true,
                     Some(ProviderKind::Vendor) => {
-                        !["credentials", "service", "server", "pass_through", "token_exchange"].contains(&setting)
+                        !["credentials", "service", "server", "pass_through", "token_exchange", "filter", "email"].contains(&setting)
                     }
                     Some(ProviderKind::OwnServer) => {
-                        !["credentials", "service", "identity", "deployments", "pass_through", "token_exchange"].contains(&setting)
+                        !["credentials", "service", "identity", "deployments", "pass_through", "token_exchange", "filter", "email"]
+                            .contains(&setting)
                     }
                     Some(ProviderKind::Service(["mcp"])) if ["token_exchange", "identity"].contains(&setting) => true,
+                    Some(kind) if kind == RECEIVER && ["email", "identity"].contains(&setting) => true,
                     Some(ProviderKind::Service(_)) => OF_SERVICES.contains(&setting),
                 }
         });

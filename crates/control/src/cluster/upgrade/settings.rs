@@ -68,6 +68,7 @@ fn contains(json: &Value, path: &str, value: Option<&str>) -> bool {
     let (field, rest) = path.split_once('.').unwrap_or((path, ""));
     match json {
         _ if path.is_empty() && value.is_none() => true,
+        Value::Array(_) if path.is_empty() && value == Some(ANY_LIST) => true,
         Value::Array(items) => items.iter().any(|item| contains(item, path, value)),
         Value::Object(fields) if field == "*" => fields.values().any(|inner| contains(inner, rest, value)),
         Value::Object(fields) => fields.get(field).is_some_and(|inner| contains(inner, rest, value)),
@@ -100,6 +101,8 @@ fn gated(list: &'static str) -> Vec<Setting> {
     listed(list).filter(|setting| gated.contains(setting) && !gated.iter().any(|outer| is_within(setting, outer))).collect()
 }
 
+/// The value of a setting that has become able to take a list.
+const ANY_LIST: &str = "[]";
 const LIST: &str = include_str!("settings.txt");
 static GATED: LazyLock<Vec<Setting>> = LazyLock::new(|| gated(LIST));
 
@@ -143,7 +146,7 @@ mod tests {
             collect(&schema, &schema["properties"][&section], "", &mut found);
             // Most sections are maps from a name to a resource.
             let in_schema: BTreeSet<&str> = found.iter().map(|path| path.strip_prefix("*.").unwrap_or(path)).collect();
-            let of_kind = listed(LIST).filter(|setting| setting.kind == kind);
+            let of_kind = listed(LIST).filter(|setting| setting.kind == kind && setting.value != Some(ANY_LIST));
             let listed: Vec<String> = of_kind
                 .map(|Setting { path, value, .. }| value.map_or_else(|| path.to_owned(), |value| format!("{path}={value}")))
                 .collect();
@@ -161,7 +164,7 @@ mod tests {
     #[test]
     fn a_change_introduces_the_newer_settings_that_the_resource_did_not_have() {
         let gated = gated(
-            "7 defaults sticky\n8 defaults refuse_unknown\n8 model output_modalities=rerank\n\
+            "7 defaults sticky\n8 defaults refuse_unknown\n8 model output_modalities=rerank\n8 key limits.warn_at=[]\n\
              8 provider dialect=openai-responses quirks.efforts quirks.efforts=low models models.*.prefill",
         );
         let table = [
@@ -174,6 +177,8 @@ mod tests {
             (Kind::Provider, json!({}), json!({ "dialect": "openai-responses" }), vec![("dialect", Some("openai-responses"))]),
             (Kind::Provider, json!({}), json!({ "quirks": { "efforts": ["low", "high"] } }), vec![("quirks.efforts", None)]),
             (Kind::Provider, json!({}), json!({ "models": { "a*": { "prefill": false } } }), vec![("models", None)]),
+            (Kind::Key, json!({}), json!({ "limits": [{ "warn_at": 80 }] }), vec![]),
+            (Kind::Key, json!({}), json!({ "limits": [{ "warn_at": [80] }] }), vec![("limits.warn_at", Some("[]"))]),
             (Kind::Preset, json!({}), json!({ "refuse_unknown": true, "models": [] }), vec![]),
         ];
         for (kind, before, after, expected) in table {

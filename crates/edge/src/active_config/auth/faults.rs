@@ -327,8 +327,8 @@ impl<'a> Search<'a> {
         let known = self.known;
         for (index, slug) in rules.alerts.iter().enumerate() {
             if !known.webhooks().any(|webhook| webhook == slug) {
-                let help = advice(nearest(slug, known.webhooks()), "add it under `providers`, with `service: webhook`");
-                self.unmatched(&format!("{prefix}rules.alerts[{index}]"), format!("no webhook `{slug}`"), help);
+                let help = advice(nearest(slug, known.webhooks()), "add it under `providers`, with a `service` that receives alerts");
+                self.unmatched(&format!("{prefix}rules.alerts[{index}]"), format!("no receiver of alerts `{slug}`"), help);
             }
         }
         let classes = || known.classes().filter_map(|class| class.strip_prefix("auto/"));

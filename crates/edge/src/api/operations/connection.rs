@@ -10,7 +10,7 @@ use tidegate_admin::read::{ConnectionTest, CredentialTest, TestResult};
 use tidegate_runtime::Tasks;
 
 use crate::active_config::state::{Provider, RoutingState};
-use crate::alerts::webhooks;
+use crate::alerts;
 use crate::config::{CredentialConfig, ProviderConfig, ServiceKind};
 use crate::net::upstream::ConnectionPool;
 use crate::provider_client::ProviderClient;
@@ -22,8 +22,8 @@ pub(super) async fn test(shared: &Shared, slug: &str) -> ConnectionTest {
     let of_service = || state.services.get(slug).map(|service| &service.config.provider);
     let mut calls = Vec::new();
     if let Some(config) = state.config.providers.iter().find(|config| config.info.slug == slug).or_else(of_service) {
-        // The credentials of a webhook are used together.
-        let most = if config.service == Some(ServiceKind::Webhook) { 1 } else { MOST_CREDENTIALS };
+        // The credentials of a receiver of alerts are used together.
+        let most = if config.service.is_some_and(ServiceKind::receives_alerts) { 1 } else { MOST_CREDENTIALS };
         calls.extend(config.credentials.iter().take(most).map(|credential| with(shared, &state, config, credential)));
     }
     ConnectionTest {
@@ -37,7 +37,7 @@ async fn with(shared: &Shared, state: &RoutingState, config: &ProviderConfig, cr
     let now = shared.clock.unix_seconds();
     let call = async {
         match config.service {
-            Some(ServiceKind::Webhook) => webhooks::send_test(shared, state, &config.info.slug)
+            Some(kind) if kind.receives_alerts() => alerts::send_test(shared, state, &config.info.slug)
                 .await
                 .map(|()| (TestResult::Passed, "it accepted a test event".to_owned())),
             Some(kind) => call_service(config, credential, kind, now).await,

@@ -81,7 +81,12 @@ pub(crate) fn explain(rejection: &Rejection) -> Explanation {
             remedy: "Try again when other requests have ended.",
         },
         RejectionKind::Funds => Explanation {
-            message: format!("{whose} has {what} of {amount}, and what is left of it does not cover this request."),
+            message: match tidegate_ledger::Money::from_picodollars(i128::from(rejection.remaining) * 1_000_000) {
+                left if rejection.remaining > 0 => {
+                    format!("{whose} has {what} of {amount}, and the ${left} that is left does not cover this request.")
+                }
+                _ => format!("{whose} has {what} of {amount}, and nothing is left of it."),
+            },
             reason: "budget_exhausted",
             limit_source: source(limit),
             remedy: match limit.funding {
@@ -150,9 +155,8 @@ pub(crate) fn about_budget(limit: &Limit, limits: &LimitSet, principal: &Princip
         None => "does not reset".to_owned(),
     };
     let account = principal.account();
-    let mut contacts = account.rules.iter().flat_map(|rules| &rules.contacts);
-    let contact = contacts.rfind(|(scope, _)| scope.is_none_or(|scope| scope >= limit.scope));
-    format!(" It belongs to {owner}, and {reset}.{}", contact.map(|(_, contact)| format!(" Contact: {contact}")).unwrap_or_default())
+    let contact = account.rules.as_ref().and_then(|rules| rules.contact(limit.scope));
+    format!(" It belongs to {owner}, and {reset}.{}", contact.map(|contact| format!(" Contact: {contact}")).unwrap_or_default())
 }
 
 /// The limit itself may have room: only the part that this edge may use alone is used up.

@@ -73,7 +73,7 @@ impl Validator<'_> {
             (VERTEX, _) => Audience::Google,
             (AZURE, _) => Audience::Azure { scope: "https://cognitiveservices.azure.com/.default" },
             (FOUNDRY, _) => Audience::Azure { scope: "https://ai.azure.com/.default" },
-            _ if raw.service == Some(ServiceKind::Webhook) => {
+            _ if matches!(raw.service, Some(ServiceKind::Webhook | ServiceKind::Teams | ServiceKind::Pagerduty)) => {
                 self.error(place.get("identity"), "a webhook takes no `identity`", "give it `credentials`, or a secret in `headers`");
                 return None;
             }

@@ -137,6 +137,9 @@ fn destination(raw: &ProviderConfig) -> Destination {
         preferred_in: _,
         organisation: _,
         service_region: _,
+        filter: _,
+        // Without STARTTLS, it can have no secret.
+        email: _,
         catalog: _,
         http: _,
         connect_timeout: _,

@@ -10,6 +10,7 @@ use tidegate_routing::DataPolicy;
 use tidegate_runtime::proxy::Proxy;
 use tidegate_wire_core::{AuthScheme, Corrections, Dialect, ProviderInfo, RateLimitScheme};
 
+use super::alert_settings::{AlertFilter, EmailConfig};
 use super::cloud::identity::{Deployment, Identity};
 use super::credential::{Credential, CredentialConfig};
 use super::headers::{Header, ProviderHeaders};
@@ -64,6 +65,10 @@ pub struct ProviderConfig {
     /// For `service: mcp`: exchange each client's token for one that the server accepts (RFC 8693). The provider's credential is then the
     /// client secret, and the server never gets it. A change needs `secret-admin`.
     pub token_exchange: Option<TokenExchange>,
+    /// For a receiver of alerts: which ones it gets. Default: all that it is named for.
+    pub filter: Option<AlertFilter>,
+    /// For `service: email`: the sender and the recipients.
+    pub email: Option<EmailConfig>,
     /// Day on which the prices of its endpoints were last checked, for an alert about old ones. Default: the catalog's date, if it has endpoints there.
     #[serde(with = "As::<Option<Date>>")]
     pub prices_updated: Option<u64>,
@@ -202,8 +207,14 @@ pub enum ServiceKind {
     Guardrail,
     /// Presidio's analyzer.
     Presidio,
-    /// A receiver of budget and spend alerts. A credential named `signing` signs them, and one named `path` is appended to `base_url`.
+    /// Receives alerts as JSON, which Slack can show. A credential named `signing` signs them, and one named `path` is appended to `base_url`.
     Webhook,
+    /// A workflow of Microsoft Teams that receives alerts. The credential is its URL, and `base_url` has its host.
+    Teams,
+    /// Receives alerts by PagerDuty's Events API v2. The credential is the integration key, and `base_url` is optional.
+    Pagerduty,
+    /// A mail server that sends alerts. `base_url` is `smtp://HOST:PORT` or `smtps://HOST:PORT`, and the credential is the password.
+    Email,
     /// A remote MCP server with Streamable HTTP. Its tools are served at `/mcp`.
     Mcp,
     /// A vendor's API that the gateway does not model. The routes under `pass_through` are relayed at `/pass-through/NAME`.
@@ -217,7 +228,16 @@ impl ServiceKind {
         match self {
             Self::Mcp => Some("mcp"),
             Self::PassThrough => Some("pass-through"),
-            Self::Guardrail | Self::Presidio | Self::Webhook => None,
+            Self::Guardrail | Self::Presidio | Self::Webhook | Self::Teams | Self::Pagerduty | Self::Email => None,
+        }
+    }
+
+    /// Whether `rules.alerts` and `defaults.outage_alerts` can name such a service.
+    #[must_use]
+    pub fn receives_alerts(self) -> bool {
+        match self {
+            Self::Webhook | Self::Teams | Self::Pagerduty | Self::Email => true,
+            Self::Guardrail | Self::Presidio | Self::Mcp | Self::PassThrough => false,
         }
     }
 }

@@ -213,7 +213,7 @@ fn the_alerts_and_the_class_of_a_key_are_looked_up() {
     machine.run(apply(&machine, &json!({ "providers": { "finance": hook }, "classes": { "coding": { "models": [MODEL] } } })));
     for (rules, expected) in [
         (json!({ "alerts": ["finanse"] }), "did you mean `finance`"),
-        (json!({ "alerts": ["openai"] }), "no webhook `openai`"),
+        (json!({ "alerts": ["openai"] }), "no receiver of alerts `openai`"),
         (json!({ "default_class": "codng" }), "did you mean `coding`"),
     ] {
         let error = machine.fail(&format!("keys create --name wrong {}", with_policy(&machine, &json!({ "rules": rules }))));

@@ -4,7 +4,7 @@ use maud::{Markup, html};
 use serde_json::{Value, json};
 use tidegate_admin::{AdminError, Result};
 
-use super::fields::{Input, Labeled, dollars, reject_twin, required, whole_number};
+use super::fields::{Input, Labeled, dollars, reject_twin, required};
 use super::{Changes, Step};
 use crate::context::Context;
 
@@ -24,10 +24,10 @@ pub(super) fn fields(cx: &Context<'_>) -> Result<Markup> {
         (Input::of(cx, NAME).required().example("engineering").about("It becomes a workspace. The name cannot be changed later."))
         (Input::of(cx, ORGANISATION).required().or(only).example("acme").suggesting(organisations.iter().map(|name| (*name).to_owned())).about("Who pays. A new name creates one."))
         (Input::of(cx, MONTHLY).unit("USD a month").example("No limit").about("All keys of the team share it."))
-        (Input::of(cx, WARN_AT).unit("percent").example("No warning").about("Of the team's budget."))
+        (Input::of(cx, WARN_AT).unit("percent").example("No warning").about("Of the team's budget. Separate several by commas."))
         (Input::of(cx, PER_PERSON).unit("USD a day").example("No limit").about("Each key that is not personal has it too."))
         (Input::of(cx, MAX_GRANT).unit("USD a day more").example("No grants"))
-        (Input::of(cx, CONTACT).example("lead@example.org").about("The error of a spent budget names it."))
+        (Input::of(cx, CONTACT).example("lead@example.org").about("The error of a spent budget names it, and alerts by e-mail go there."))
     })
 }
 
@@ -37,12 +37,9 @@ pub(super) async fn changes(cx: &Context<'_>) -> Result<Changes> {
     let catalog = cx.catalog()?;
     reject_twin(organisation, catalog.teams.iter().map(|team| &*team.organisation))?;
     reject_twin(required(form, NAME)?, catalog.teams.iter().filter_map(|team| team.workspace.as_deref()))?;
-    let warn_at = whole_number(form, WARN_AT)?;
-    if warn_at.is_some_and(|percent| percent > 100) {
-        return Err(AdminError::bad_request(format!("\"{}\" is a percentage. Write at most 100.", WARN_AT.label)));
-    }
+    let warn_at = crate::pages::limits::thresholds(form.get(WARN_AT.name))?;
     let mut spec = json!({ "organisation": organisation });
-    let of_team = budget("spend_per_month", dollars(form, MONTHLY)?, WARN_AT, warn_at.map(Value::from), MONTHLY)?;
+    let of_team = budget("spend_per_month", dollars(form, MONTHLY)?, WARN_AT, warn_at, MONTHLY)?;
     let mut of_person =
         budget("spend_per_day", dollars(form, PER_PERSON)?, MAX_GRANT, dollars(form, MAX_GRANT)?.map(Value::from), PER_PERSON)?;
     of_person.iter_mut().for_each(|limit| limit["per_user"] = true.into());
