@@ -87,6 +87,19 @@ pub trait ReadSource: Clone + Send + Sync + 'static {
     fn files(&self) -> BoxFuture<'_, Result<FileList>>;
 }
 
+/// Who has a JWT that an edge accepts.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TokenHolder {
+    /// Under which usage and requests have their tokens.
+    pub id: String,
+    /// Their e-mail address or name, or else their subject.
+    pub name: String,
+    /// The fingerprint of the mapping that the token has selected.
+    pub mapping: u64,
+    /// When the token expires, in Unix milliseconds.
+    pub expires_ms: u64,
+}
+
 /// What a control node asks its edges, as JSON on the sync stream. The result is a `Result<T, String>` of what [`ReadSource`] returns.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -117,6 +130,8 @@ pub enum EdgeQuery {
     Activity,
     /// The result is the [`ConnectionTest`] of the provider with this slug.
     TestConnection(String),
+    /// The result is the [`TokenHolder`] of this JWT, or null if the edge does not accept it.
+    TokenHolder(String),
     /// See [`ReadSource::capacity`].
     Capacity,
     /// See [`ReadSource::batches`].

@@ -72,6 +72,8 @@ pub(crate) struct Viewer {
     pub(crate) grants: Vec<(Role, Scope)>,
     /// Whose personal keys this viewer creates. `None` if their sign-in was not stored.
     pub(crate) person: Option<PersonId>,
+    /// For the holder of a JWT: the name of its issuer, and the position of its mapping.
+    pub(crate) mapping: Option<(String, usize)>,
 }
 
 impl Viewer {
@@ -197,7 +199,7 @@ mod tests {
     use super::*;
 
     fn viewer(grants: Vec<(Role, Scope)>) -> Viewer {
-        Viewer { name: "Ann".into(), id: "<1@idp>".into(), actor: "Ann <1@idp>".into(), grants, person: None }
+        Viewer { name: "Ann".into(), id: "<1@idp>".into(), actor: "Ann <1@idp>".into(), grants, person: None, mapping: None }
     }
 
     #[test]

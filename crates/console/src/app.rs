@@ -7,8 +7,9 @@ use std::time::Duration;
 
 use http::HeaderMap;
 use http::header::AUTHORIZATION;
+use tidegate_admin::read::TokenHolder;
 use tidegate_admin::{Role as AdminRole, Token};
-use tidegate_identity::{Claims, PersonId};
+use tidegate_identity::{Claims, PersonId, Unverified};
 use tidegate_pattern::matches_pattern;
 use tidegate_runtime::Clock;
 use tokio::sync::Semaphore;
@@ -97,9 +98,23 @@ impl App {
     }
 
     /// The viewer of an `Authorization` header, for scripts that read JSON or CSV.
-    pub(crate) fn viewer_of_bearer(&self, headers: &HeaderMap, now_ms: u64) -> Option<Viewer> {
+    pub(crate) async fn viewer_of_bearer(&self, headers: &HeaderMap, now_ms: u64) -> Option<Viewer> {
         let (scheme, secret) = headers.get(AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
-        self.viewer(&self.identify(secret.trim(), now_ms).filter(|_| scheme.eq_ignore_ascii_case("bearer"))?, now_ms)
+        if !scheme.eq_ignore_ascii_case("bearer") {
+            return None;
+        }
+        self.viewer(&self.authenticate(secret.trim(), now_ms).await?, now_ms)
+    }
+
+    /// Who has this admin token, API key or JWT.
+    pub(crate) async fn authenticate(&self, secret: &str, now_ms: u64) -> Option<Identity> {
+        if let Some(identity) = self.identify(secret, now_ms) {
+            return Some(identity);
+        }
+        // Edges are not asked about a text that none of them could accept.
+        let issuer = Unverified::parse(secret)?.claims().get("iss").clone();
+        self.source.catalog().ok()?.issuers.iter().find(|known| issuer == *known.issuer)?;
+        self.source.token_holder(secret.to_owned()).await.map(Identity::Holder)
     }
 
     /// Who has this admin token or API key.
@@ -124,6 +139,7 @@ impl App {
             actor: name.to_owned(),
             grants: roles.map(|role| (Role::Admin(*role), Scope::default())).collect(),
             person: None,
+            mapping: None,
         };
         match identity {
             Identity::Link => Some(mesh_wide("sign-in link", &mut AdminRole::ALL.iter())),
@@ -143,8 +159,10 @@ impl App {
                     actor: format!("key {id}"),
                     grants: vec![(Role::KeyHolder, scope)],
                     person: None,
+                    mapping: None,
                 })
             }
+            Identity::Holder(holder) => self.holder(holder).filter(|_| now_ms < holder.expires_ms),
             Identity::Person { issuer, subject, name, groups, api_subject, is_stored } => {
                 self.oidc.as_ref().filter(|oidc| oidc.issuer() == issuer && !identity.person_ids().any(|id| self.is_disabled(&id)))?;
                 let id = PersonId::new(issuer, subject).actor_suffix();
@@ -156,9 +174,29 @@ impl App {
                 let listed_groups = listing.and_then(|listing| Some(self.bound_patterns_of(&listing.groups?)));
                 let groups = listed_groups.unwrap_or_else(|| self.still_matching(groups, person.as_ref()));
                 let grants = self.grants(subject, &groups);
-                Some(Viewer { name: name.clone(), actor: format!("{name} {id}"), id, grants, person })
+                Some(Viewer { name: name.clone(), actor: format!("{name} {id}"), id, grants, person, mapping: None })
             }
         }
+    }
+
+    /// `None` once their mapping is gone, or they are disabled.
+    fn holder(&self, holder: &TokenHolder) -> Option<Viewer> {
+        let catalog = self.source.catalog().ok()?;
+        let person = catalog.holder_of(&holder.id)?;
+        if self.is_disabled(&person) || self.source.listing(&person, None).is_some_and(|listing| !listing.is_active) {
+            return None;
+        }
+        let issuer = catalog.issuer_of(&holder.id)?;
+        let position = issuer.mappings.iter().position(|mapping| mapping.fingerprint == holder.mapping)?;
+        let scope = Scope { key: Some(holder.id.clone()), ..catalog.scope_of(&issuer.mappings[position]) };
+        Some(Viewer {
+            name: holder.name.clone(),
+            id: format!("key {}", holder.id),
+            actor: format!("key {}", holder.id),
+            grants: vec![(Role::KeyHolder, scope)],
+            person: None,
+            mapping: Some((issuer.name.clone(), position)),
+        })
     }
 
     /// The patterns of a session, without those that a later refresh, token or sign-in has ruled out.

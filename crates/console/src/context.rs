@@ -134,7 +134,11 @@ impl Visit {
     /// Fails if the viewer has signed in with an API key that this client may not use.
     pub(crate) fn admit(&self, viewer: &Viewer) -> Result<()> {
         let mut keys = viewer.grants.iter().filter_map(|(_, scope)| scope.key.as_deref());
-        if keys.all(|key| self.app.source.key_admits(key, self.client)) {
+        let is_admitted = match &viewer.mapping {
+            Some((issuer, position)) => self.app.source.mapping_admits(issuer, *position, self.client),
+            None => keys.all(|key| self.app.source.key_admits(key, self.client)),
+        };
+        if is_admitted {
             return Ok(());
         }
         Err(forbidden("This API key may not be used from your IP address, or its person has lost access. Ask an operator."))

@@ -168,8 +168,11 @@ async fn signed_in(
     right: Right,
     handler: for<'a> fn(&'a Context<'a>) -> BoxFuture<'a, Result<Response>>,
 ) -> Result<Response> {
-    let of_bearer = || visit.app.viewer_of_bearer(&visit.headers, visit.now_ms).filter(|_| !is_change);
-    let Some(viewer) = visit.app.viewer_of_cookie(&visit.headers, visit.now_ms).or_else(of_bearer) else {
+    let mut viewer = visit.app.viewer_of_cookie(&visit.headers, visit.now_ms);
+    if viewer.is_none() && !is_change {
+        viewer = visit.app.viewer_of_bearer(&visit.headers, visit.now_ms).await;
+    }
+    let Some(viewer) = viewer else {
         if !is_change && visit.headers.get(AUTHORIZATION).is_some_and(|value| value.as_bytes().to_ascii_lowercase().starts_with(b"bearer "))
         {
             let reason = "the token is neither an admin token of this node nor a valid API key";

@@ -11,6 +11,7 @@ use http::header::COOKIE;
 use secrecy::{ExposeSecret, SecretString};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use tidegate_admin::read::TokenHolder;
 use tidegate_identity::PersonId;
 use tidegate_runtime::cipher::Cipher;
 
@@ -47,6 +48,8 @@ pub(crate) enum Identity {
         id: String,
         fingerprint: String,
     },
+    /// Had a JWT of the client API. It gives what an API key gives, and no role of its person: coding agents hold it too.
+    Holder(TokenHolder),
     /// Had a sign-in link, and so the session key.
     Link,
 }
@@ -58,7 +61,7 @@ impl Identity {
             Identity::Person { issuer, subject, api_subject, .. } => {
                 [Some(subject), api_subject.as_ref().filter(|other| *other != subject)].map(|one| Some(PersonId::new(issuer, one?)))
             }
-            Identity::Token { .. } | Identity::Key { .. } | Identity::Link => [None, None],
+            Identity::Token { .. } | Identity::Key { .. } | Identity::Holder(_) | Identity::Link => [None, None],
         };
         ids.into_iter().flatten()
     }

@@ -12,7 +12,7 @@ use serde::{Serialize, Serializer};
 use serde_json::Value;
 use tidegate_admin::read::{
     Activity, BatchList, BudgetList, CapacityReport, Consumer, CounterQuery, ExperimentList, Explanation, FailureList, FailureQuery,
-    FileList, Health, RegionProgress, RequestList, RequestQuery, Spender, UptimeQuery, UptimeReport, UptimeSlot, UsageQuery,
+    FileList, Health, RegionProgress, RequestList, RequestQuery, Spender, TokenHolder, UptimeQuery, UptimeReport, UptimeSlot, UsageQuery,
 };
 use tidegate_admin::{InProcess, Result};
 use tidegate_identity::{Claims, PersonId};
@@ -109,6 +109,18 @@ pub trait Source: Send + Sync + 'static {
     fn key_access(&self, id: &str) -> Option<KeyAccess>;
     /// Whether an edge would let this client use the key: its address is allowed, and the person of a personal key has access.
     fn key_admits(&self, id: &str, client: ClientAddress) -> bool;
+    /// What a person may use in a team, under the mapping at this position of the issuer with this name.
+    fn person_access(&self, _organisation: Option<&str>, _workspace: Option<&str>, _mapping: Option<(&str, usize)>) -> Option<KeyAccess> {
+        None
+    }
+    /// Who has this JWT, if an edge accepts it.
+    fn token_holder(&self, _token: String) -> BoxFuture<'_, Option<TokenHolder>> {
+        Box::pin(async { None })
+    }
+    /// Whether an edge would let this client use a token of that mapping.
+    fn mapping_admits(&self, _issuer: &str, _position: usize, _client: ClientAddress) -> bool {
+        false
+    }
     /// When an edge last accepted each of these keys, in Unix seconds, as far as edges remember.
     fn last_used(&self, ids: Vec<String>) -> BoxFuture<'_, BTreeMap<String, u64>>;
     /// The names of keys by id, revoked ones included where they are known.

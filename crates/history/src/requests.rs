@@ -57,6 +57,8 @@ pub enum Search {
     Page(Box<RequestQuery>),
     /// The request with this id.
     Request(String),
+    /// The newest rejected request of any of the API keys and tokens with these IDs.
+    LastRejection(Vec<String>),
 }
 
 /// The result of a [`Search`].
@@ -120,6 +122,7 @@ impl Requests {
         let found = database.read_within(SEARCH_TIMEOUT, |connection| match search {
             Search::Page(query) => Ok(Found { page: search::page(connection, query, edge)?, request: None }),
             Search::Request(id) => Ok(Found { page: RequestList::default(), request: search::request(connection, id, edge)? }),
+            Search::LastRejection(keys) => Ok(Found { page: RequestList::default(), request: search::last_rejection(connection, keys)? }),
         });
         Ok(found?)
     }
@@ -207,9 +210,9 @@ impl Search {
         let (pages, requests): (Vec<_>, Vec<_>) = results.into_iter().map(|found| (found.page, found.request)).unzip();
         let page = match self {
             Self::Page(query) => RequestList::merge(pages, query),
-            Self::Request(_) => RequestList::merge(pages, &RequestQuery::default()),
+            Self::Request(_) | Self::LastRejection(_) => RequestList::merge(pages, &RequestQuery::default()),
         };
-        Found { page, request: requests.into_iter().flatten().next() }
+        Found { page, request: requests.into_iter().flatten().max_by_key(|found| found.request.created_ms) }
     }
 }
 

@@ -40,6 +40,7 @@ use crate::commands::requests::RequestsArgs;
 use crate::commands::serve::ServeArgs;
 use crate::commands::top::TopArgs;
 use crate::commands::version;
+use crate::commands::whoami::WhoamiArgs;
 use crate::key::KeyEnvName;
 
 /// Tidegate is a self-hosted LLM gateway: one API and one key for many models and providers.
@@ -131,6 +132,8 @@ pub(crate) enum Command {
     Token(SessionArgs),
     /// Sign out of a gateway, and revoke the refresh token.
     Logout(SessionArgs),
+    /// Show your team, spend, limits, models and last rejected request.
+    Whoami(WhoamiArgs),
     /// Validate a configuration file.
     Check(CheckArgs),
     /// Print the JSON Schema of configuration files.

@@ -1,5 +1,6 @@
 //! One file per command.
 
+mod api_client;
 pub(crate) mod apply;
 pub(crate) mod ask;
 pub(crate) mod batches;
@@ -38,6 +39,7 @@ mod status;
 pub(crate) mod top;
 mod usage;
 pub(crate) mod version;
+pub(crate) mod whoami;
 
 use std::process::ExitCode;
 
@@ -74,6 +76,7 @@ pub(crate) fn run(cli: Cli, output: &mut Output) -> anyhow::Result<ExitCode> {
         Command::Login(args) => login::login(&args, output),
         Command::Token(args) => login::token(&args, output),
         Command::Logout(args) => login::logout(&args, output),
+        Command::Whoami(args) => whoami::run(&args, output),
         Command::Check(args) => check::run(&args, output),
         Command::Schema { of } => schema::run(of, output),
         Command::Catalog(CatalogCommand::Import(args)) => catalog::import(&args, output),

@@ -18,6 +18,7 @@ use tidegate_edge::auth::{KeyAdmission, OwnerPolicy, Restrictions};
 use tidegate_edge::config::{ClaimMapping, IssuerConfig, MeshConfig};
 use tidegate_ledger::{Money, Rate};
 use tidegate_quota::{Dimension, Limit, TokenKind, Window};
+use tidegate_runtime::client_address::ClientAddress;
 
 pub(crate) use control_source::ControlSource;
 pub(crate) use edge_source::StandaloneSource;
@@ -137,8 +138,28 @@ impl Owners {
 
     /// `own` has the levels below the workspace.
     fn access(&self, key: &KeyInfo, own: &[OwnerPolicy]) -> KeyAccess {
-        let organisation = key.organisation.as_ref().and_then(|name| self.organisations.get(name));
-        let levels = organisation.into_iter().chain(key.workspace.as_ref().and_then(|name| self.workspaces.get(name))).chain(own);
+        self.access_in(key.organisation.as_deref(), key.workspace.as_deref(), own)
+    }
+
+    /// See [`Source::person_access`].
+    fn person_access(&self, organisation: Option<&str>, workspace: Option<&str>, mapping: Option<(&str, usize)>) -> KeyAccess {
+        let policy = mapping.and_then(|(issuer, position)| self.mapping(issuer, position)).map(|mapping| &mapping.policy);
+        let own =
+            policy.map(|policy| OwnerPolicy { allowed_models: policy.allowed_models.clone(), preferences: policy.preferences.clone() });
+        self.access_in(organisation, workspace, own.as_slice())
+    }
+
+    fn mapping_admits(&self, issuer: &str, position: usize, client: ClientAddress) -> bool {
+        self.mapping(issuer, position).is_some_and(|mapping| self.admission.admits_token(mapping, client))
+    }
+
+    fn mapping(&self, issuer: &str, position: usize) -> Option<&ClaimMapping> {
+        self.issuers.iter().find(|known| known.name == issuer)?.mappings.get(position)
+    }
+
+    fn access_in(&self, organisation: Option<&str>, workspace: Option<&str>, own: &[OwnerPolicy]) -> KeyAccess {
+        let organisation = organisation.and_then(|name| self.organisations.get(name));
+        let levels = organisation.into_iter().chain(workspace.and_then(|name| self.workspaces.get(name))).chain(own);
         let all = levels.fold(Arc::clone(&self.defaults), |above, level| above.with_owner(level));
         KeyAccess { preferences: Arc::clone(&all.preferences), allows: Box::new(move |snapshot, model| all.allows(snapshot, model)) }
     }
@@ -173,7 +194,7 @@ fn limits_json(limits: &[Limit]) -> Vec<Value> {
             ("max_grant", json!(limit.max_grant.map(dollars))),
             ("shadow", json!(limit.shadow)),
             ("global", json!(limit.global)),
-            ("warn_at", json!(limit.warn_at)),
+            ("warn_at", if limit.warn_again_at.is_some() { limit.thresholds().collect() } else { json!(limit.warn_at) }),
         ];
         fields.into_iter().filter(|(_, value)| !value.is_null() && *value != false).collect::<Value>()
     };

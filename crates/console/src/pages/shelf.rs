@@ -123,9 +123,9 @@ pub(super) async fn load(
         .collect())
 }
 
-/// The slugs that the key of a key holder may use.
+/// The slugs that a member, or the holder of a key or token, may use.
 pub(super) fn allowed_models(cx: &Context<'_>, catalog: &Catalog) -> Option<BTreeSet<String>> {
-    let access = cx.data.key_access(cx.scope.key.as_ref()?)?;
+    let access = cx.data.own_access(catalog)?;
     let snapshot = &catalog.snapshot;
     Some(catalog.models.keys().filter(|slug| snapshot.model(slug).is_some_and(|model| (access.allows)(snapshot, model))).cloned().collect())
 }

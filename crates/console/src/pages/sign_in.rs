@@ -35,7 +35,7 @@ fn form(visit: &Visit, problem: Option<&str>) -> Response {
         form.card method="post" action=(with_next("/sign-in")) {
             (ui::field("Admin token or API key", html! { input type="password" name="secret" required autocomplete="off"; }))
             button.primary[!has_oidc] { "Sign in" }
-            p.note { (ui::message("An API key shows only its own usage and requests. Operators can also get a link from `tidegate console link`.")) }
+            p.note { (ui::message("An API key, or the output of `tidegate token`, shows only its own usage and requests. Operators can also get a link from `tidegate console link`.")) }
         }
     };
     (if problem.is_some() { StatusCode::UNAUTHORIZED } else { StatusCode::OK }, visit.bare_page("Sign in", body)).into_response()
@@ -43,9 +43,9 @@ fn form(visit: &Visit, problem: Option<&str>) -> Response {
 
 pub(crate) async fn with_secret(visit: &Visit) -> Result<Response> {
     let secret = visit.form.required("secret")?;
-    let identity = visit.app.identify(secret, visit.now_ms);
+    let identity = visit.app.authenticate(secret, visit.now_ms).await;
     let Some((viewer, identity)) = identity.and_then(|identity| Some((visit.app.viewer(&identity, visit.now_ms)?, identity))) else {
-        let problem = "This is neither an admin token of this node nor a valid API key.";
+        let problem = "This is neither an admin token of this node nor a valid API key or token.";
         let named = api_key::public_id(secret).map(|id| format!("key {id}")).unwrap_or_default();
         note_failure(visit, "secret", &named, &unauthorized(problem));
         return Ok(form(visit, Some(problem)));
@@ -195,7 +195,7 @@ pub(crate) async fn sign_out(visit: &Visit) -> Result<Response> {
 fn start_session(visit: &Visit, identity: Identity, next: Option<&str>) -> Response {
     let operation = match identity {
         Identity::Person { .. } => "oidc",
-        Identity::Token { .. } | Identity::Key { .. } => "secret",
+        Identity::Token { .. } | Identity::Key { .. } | Identity::Holder(_) => "secret",
         Identity::Link => "link",
     };
     let actor = visit.app.viewer(&identity, visit.now_ms).map(|viewer| viewer.actor).unwrap_or_default();

@@ -10,7 +10,7 @@ use tidegate_ledger::{Facet, Row};
 
 use super::Reader;
 use crate::access::{Right, Scope};
-use crate::catalog::Budgets;
+use crate::catalog::{Budgets, Catalog};
 use crate::data::{Groups, Slice};
 use crate::source::{KeyAccess, KeyInfo};
 
@@ -116,6 +116,22 @@ impl Reader<'_> {
 
     pub(crate) fn key_access(&self, id: &str) -> Option<KeyAccess> {
         self.key(id).and_then(|_| self.data.source.key_access(id))
+    }
+
+    /// What the viewer may use, if they see only what is their own: the holder of a key or token, or a member.
+    pub(crate) fn own_access(&self, catalog: &Catalog) -> Option<KeyAccess> {
+        let mapping = match (&self.viewer.mapping, &self.scope.key) {
+            (Some(of_token), _) => Some(of_token.clone()),
+            (None, Some(key)) => return self.key_access(key),
+            (None, None) if self.rights.has(Right::Names) => return None,
+            (None, None) => self.viewer.person.as_ref().and_then(|person| self.mapping_of(person)),
+        };
+        let mapping = mapping.as_ref().map(|(issuer, position)| (issuer.as_str(), *position));
+        let mapped = mapping.and_then(|(name, position)| catalog.issuers.iter().find(|issuer| issuer.name == name)?.mappings.get(position));
+        // A member of a whole organization works where their mapping sends them.
+        let of_mapping = mapped.map(|mapped| catalog.scope_of(mapped)).filter(|team| self.scope.contains(team));
+        let team = of_mapping.as_ref().unwrap_or(&self.scope);
+        self.data.source.person_access(team.organisation.as_deref(), team.workspace.as_deref(), mapping)
     }
 
     /// Revoked keys included, whose ids only usage can have given to a page.

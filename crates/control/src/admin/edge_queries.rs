@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use tidegate_admin::api::{ConnectionTests, EdgeSettingsList};
 use tidegate_admin::read::{
     Activity, BatchList, BatchSummary, Budget, BudgetList, CapacityReport, ConnectionTest, Consumer, CounterQuery, EdgeQuery, EdgeSettings,
-    Explanation, FailureList, FailureQuery, FileDeletion, FileList, Owner,
+    Explanation, FailureList, FailureQuery, FileDeletion, FileList, Owner, TokenHolder,
 };
 use tidegate_admin::{AdminError, Json, Path, Result};
 use tidegate_proto::Kind;
@@ -146,6 +146,11 @@ impl Admin {
             newest.entry(id).and_modify(|known| *known = at.max(*known)).or_insert(at);
         }
         newest
+    }
+
+    /// Who has this JWT. Only edges have the keys of issuers.
+    pub async fn token_holder(&self, token: String) -> Option<TokenHolder> {
+        send::<Option<TokenHolder>>(self, &EdgeQuery::TokenHolder(token), Reach::OnePerRegion).await.values.into_iter().flatten().next()
     }
 
     /// The counters of all edges.

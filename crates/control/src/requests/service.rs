@@ -47,7 +47,10 @@ impl RequestStore for MeshRequests {
         if edge.is_empty() {
             return Err(Status::invalid_argument("the edge has no name"));
         }
-        let found = MeshRequests::search(self, parse(request.get_ref())?, Some(edge)).await;
+        let search = parse(request.get_ref())?;
+        // A client may have been rejected by any edge.
+        let edge = (!matches!(search, Search::LastRejection(_))).then_some(edge);
+        let found = MeshRequests::search(self, search, edge).await;
         Ok(respond(&found.map_err(|error| Status::unavailable(error.message))?))
     }
 

@@ -60,6 +60,19 @@ impl EdgeSource {
         ids.iter().filter_map(|id| Some((id.clone(), keys.by_id(id)?.used_at()))).filter(|(_, at)| *at > 0).collect()
     }
 
+    /// Who has this JWT, if this edge accepts it.
+    pub fn token_holder(&self, token: &str) -> Option<tidegate_admin::read::TokenHolder> {
+        let state = self.shared.state.load();
+        let keys = self.shared.access.keys.load();
+        let verified = state.issuers.as_ref()?.verified(token.as_bytes(), keys.people(), self.shared.clock.unix_seconds()).ok()?;
+        Some(tidegate_admin::read::TokenHolder {
+            id: verified.principal.public_id.to_string(),
+            name: state.person_name(&verified.principal)?,
+            mapping: verified.mapping,
+            expires_ms: verified.expires.saturating_mul(1_000),
+        })
+    }
+
     pub(crate) fn new(shared: &Arc<Shared>, readiness: &Readiness) -> Self {
         Self { shared: Arc::clone(shared), readiness: readiness.clone() }
     }

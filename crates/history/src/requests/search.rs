@@ -30,6 +30,15 @@ pub(super) fn request(connection: &Connection, id: &str, edge: Option<&str>) -> 
     Ok(found.map(record::explanation))
 }
 
+pub(super) fn last_rejection(connection: &Connection, keys: &[String]) -> Result<Option<Explanation>> {
+    let query =
+        RequestQuery { keys: Some(keys.to_vec()), outcome: Some(RequestOutcome::Rejected), limit: Some(1), ..RequestQuery::default() };
+    match page(connection, &query, None)?.requests.first() {
+        Some(newest) => request(connection, &newest.id, None),
+        None => Ok(None),
+    }
+}
+
 pub(super) fn page(connection: &Connection, query: &RequestQuery, edge: Option<&str>) -> Result<RequestList> {
     let mut matches = Vec::new();
     for conditions in alternatives(query, edge)? {

@@ -280,3 +280,17 @@ fn a_search_that_runs_out_of_time_says_so() {
     let error = database.read_within(Duration::ZERO, |connection| search::page(connection, &query, None)).unwrap_err();
     assert_eq!(admin_error(&error.into()).code, "search_timeout");
 }
+
+#[test]
+fn the_last_rejection_is_the_newest_of_some_keys_on_any_node() {
+    let nodes = [Requests::new(None, 1 << 30), Requests::new(None, 1 << 30)];
+    let newest = rejected(START + 2, 2, "laptop");
+    add(&nodes[0], [rejected(START + 1, 1, "token"), rejected(START + 3, 3, "other")]);
+    add(&nodes[1], [rejected(START, 0, "laptop"), newest.clone(), GenerationRecord { key: "token".into(), ..served(START + 4, 4) }]);
+    let last_of = |keys: &[&str]| {
+        let search = Search::LastRejection(keys.iter().map(|key| (*key).to_owned()).collect());
+        search.merge(nodes.iter().map(|list| list.search(&search, None).unwrap()).collect()).request.map(|found| found.request.id)
+    };
+    assert_eq!(last_of(&["token", "laptop"]), Some(newest.id));
+    assert_eq!(last_of(&["idle"]), None);
+}

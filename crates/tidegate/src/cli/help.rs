@@ -12,7 +12,7 @@ const GROUPS: &[(&str, &[&str])] = &[
     ("Get started", &["serve", "dev", "ask", "console"]),
     ("Run", &["edge", "control", "kubernetes"]),
     ("Configure", &["providers", "check", "diff", "apply", "export", "history", "rollback", "catalog", "import", "schema"]),
-    ("Sign in", &["login", "token", "logout"]),
+    ("Sign in", &["login", "token", "whoami", "logout"]),
     ("Keys and certificates", &["keys", "people", "key", "certs", "kek"]),
     ("Monitor and operate", &["status", "health", "edges", "top", "requests", "explain", "drain", "pin"]),
     ("Usage and limits", &["usage", "credits", "rankings", "experiments", "quota", "capacity", "batches", "files"]),

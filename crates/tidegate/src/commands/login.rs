@@ -103,9 +103,33 @@ pub(super) fn login(args: &LoginArgs, output: &mut Output) -> anyhow::Result<Exi
 pub(super) fn token(args: &SessionArgs, output: &mut Output) -> anyhow::Result<ExitCode> {
     let store = Store::of_user()?;
     let (gateway, seen) = take(&mut store.read()?, args.gateway.as_deref())?;
-    let token = if now() < seen.refresh_at { seen.token } else { refreshed(&store, &gateway, &seen, output)? };
+    let token = current_token(&store, &gateway, &seen, output)?;
     output.line(token);
     Ok(ExitCode::SUCCESS)
+}
+
+/// A sign-in, for the commands that call the client API.
+pub(super) struct SignedIn {
+    pub(super) gateway: String,
+    pub(super) ca: Option<PathBuf>,
+    pub(super) token: String,
+}
+
+/// The sign-in to the gateway at `url`, or without one the only sign-in. `None` if there is none.
+pub(super) fn signed_in(url: Option<&str>, output: &mut Output) -> anyhow::Result<Option<SignedIn>> {
+    let Ok(store) = Store::of_user() else { return Ok(None) };
+    let mut sessions = store.read()?;
+    let is_known = |url| oauth::gateway_url(url).is_ok_and(|gateway| sessions.contains_key(&gateway));
+    if sessions.is_empty() || url.is_some_and(|url| !is_known(url)) {
+        return Ok(None);
+    }
+    let (gateway, seen) = take(&mut sessions, url).context("choose the gateway with `--url`")?;
+    let token = current_token(&store, &gateway, &seen, output)?;
+    Ok(Some(SignedIn { gateway, ca: seen.ca, token }))
+}
+
+fn current_token(store: &Store, gateway: &str, seen: &Session, output: &mut Output) -> anyhow::Result<String> {
+    if now() < seen.refresh_at { Ok(seen.token.clone()) } else { refreshed(store, gateway, seen, output) }
 }
 
 pub(super) fn logout(args: &SessionArgs, output: &mut Output) -> anyhow::Result<ExitCode> {

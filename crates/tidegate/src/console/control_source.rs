@@ -14,8 +14,8 @@ use prost::Message;
 use secrecy::SecretString;
 use tidegate_admin::read::{
     Activity, BatchList, BudgetList, CapacityReport, Consumer, CounterQuery, ExperimentList, Explanation, FailureList, FailureQuery,
-    FileList, Health, ReadSource, RegionProgress, RequestList, RequestQuery, UptimeQuery, UptimeReport, UptimeSlot, UsagePeriod,
-    UsageQuery, UsageScope,
+    FileList, Health, ReadSource, RegionProgress, RequestList, RequestQuery, TokenHolder, UptimeQuery, UptimeReport, UptimeSlot,
+    UsagePeriod, UsageQuery, UsageScope,
 };
 use tidegate_admin::{InProcess, Result};
 use tidegate_console::{
@@ -290,6 +290,18 @@ impl Source for ControlSource {
         let person = state.person(&key.person);
         let listing = PersonId::parse(&key.person).and_then(|id| state.listing_of(&id));
         key_policy(&key.policy).is_ok_and(|policy| self.compiled().owners.admission.admits_stored(&key, policy, person, listing, client))
+    }
+
+    fn person_access(&self, organisation: Option<&str>, workspace: Option<&str>, mapping: Option<(&str, usize)>) -> Option<KeyAccess> {
+        Some(self.compiled().owners.person_access(organisation, workspace, mapping))
+    }
+
+    fn token_holder(&self, token: String) -> BoxFuture<'_, Option<TokenHolder>> {
+        Box::pin(self.admin.token_holder(token))
+    }
+
+    fn mapping_admits(&self, issuer: &str, position: usize, client: ClientAddress) -> bool {
+        self.compiled().owners.mapping_admits(issuer, position, client)
     }
 
     fn last_used(&self, ids: Vec<String>) -> BoxFuture<'_, BTreeMap<String, u64>> {

@@ -9,8 +9,8 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tidegate_admin::read::{
     Activity, BatchList, BudgetList, CapacityReport, Consumer, CounterQuery, ExperimentList, Explanation, FailureList, FailureQuery,
-    FileList, Health, ReadSource, RegionProgress, RequestList, RequestQuery, UptimeQuery, UptimeReport, UptimeSlot, UsagePeriod,
-    UsageQuery,
+    FileList, Health, ReadSource, RegionProgress, RequestList, RequestQuery, TokenHolder, UptimeQuery, UptimeReport, UptimeSlot,
+    UsagePeriod, UsageQuery,
 };
 use tidegate_admin::{AdminError, InProcess, Result};
 use tidegate_console::{Budgets, Catalog, ConsoleConfig, KeyAccess, KeyInfo, PersonInfo, PriceHistory, Resolution, SignIn, Source};
@@ -247,6 +247,18 @@ impl Source for StandaloneSource {
     fn key_admits(&self, id: &str, client: ClientAddress) -> bool {
         let config = self.edge.config();
         config.keys.iter().find(|key| key.name == id).is_some_and(|key| self.compiled().owners.admission.admits_configured(key, client))
+    }
+
+    fn person_access(&self, organisation: Option<&str>, workspace: Option<&str>, mapping: Option<(&str, usize)>) -> Option<KeyAccess> {
+        Some(self.compiled().owners.person_access(organisation, workspace, mapping))
+    }
+
+    fn token_holder(&self, token: String) -> BoxFuture<'_, Option<TokenHolder>> {
+        Box::pin(async move { self.edge.token_holder(&token) })
+    }
+
+    fn mapping_admits(&self, issuer: &str, position: usize, client: ClientAddress) -> bool {
+        self.compiled().owners.mapping_admits(issuer, position, client)
     }
 
     fn last_used(&self, ids: Vec<String>) -> BoxFuture<'_, BTreeMap<String, u64>> {

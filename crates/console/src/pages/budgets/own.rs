@@ -53,7 +53,8 @@ async fn consumers(cx: &Context<'_>, keys: Vec<String>) -> Vec<Consumer> {
 
     let consumer = |key: String| {
         let workspace = workspaces.get(&*key).map(|name| &**name);
-        let mapping = choose_mapping(cx, &catalog, &key, workspace);
+        let of_token = cx.viewer.mapping.as_ref().map(|(_, position)| *position);
+        let mapping = of_token.or_else(|| choose_mapping(cx, &catalog, &key, workspace));
         Consumer { key, end_user: None, mapping }
     };
     keys.into_iter().map(consumer).collect()

@@ -8,7 +8,7 @@ use tidegate_proto::v1;
 use tidegate_runtime::client_address::ClientAddress;
 
 use super::{Membership, Owners, Person, Policy, Principal};
-use crate::config::{KeyConfig, KeyPolicy, MeshConfig};
+use crate::config::{ClaimMapping, KeyConfig, KeyPolicy, MeshConfig};
 
 /// The owners of keys in one configuration. The default stands for one that cannot be read, and admits nobody.
 #[derive(Debug, Default)]
@@ -50,6 +50,13 @@ impl KeyAdmission {
             ..Principal::anonymous()
         };
         self.admits(&principal, client)
+    }
+
+    /// The same for a token that has selected this mapping.
+    #[must_use]
+    pub fn admits_token(&self, mapping: &ClaimMapping, client: ClientAddress) -> bool {
+        let membership = Arc::new(Membership { organisation: None, workspace: mapping.workspace.as_deref().map(Into::into) });
+        self.admits(&Principal::of_token("a token", None, Policy::new(mapping.policy.clone(), Bytes::new()), membership), client)
     }
 
     fn admits(&self, principal: &Principal, client: ClientAddress) -> bool {

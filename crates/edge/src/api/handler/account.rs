@@ -6,6 +6,7 @@
 pub(super) mod activity;
 mod generation;
 pub(super) mod key;
+mod last_rejection;
 
 use std::sync::Arc;
 

@@ -27,6 +27,7 @@ pub(crate) const KEY: Operation = Operation {
     id: "getCurrentKey",
     summary: "Describe the calling key",
     description: "Name, limits and restrictions of the key that is sent.",
+    parameters: &["last_rejection"],
     response: "KeyAnswer",
     errors: &[401, 429, 503],
     ..Operation::DEFAULT

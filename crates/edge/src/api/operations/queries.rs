@@ -32,6 +32,7 @@ pub(super) async fn run(json: &[u8], source: &EdgeSource) -> Vec<u8> {
         Ok(EdgeQuery::Counters(query)) => encode(source.counters(query).await),
         Ok(EdgeQuery::ActiveConsumers) => encode(Ok(source.active_consumers())),
         Ok(EdgeQuery::LastUsed(keys)) => encode(Ok(source.last_used(&keys))),
+        Ok(EdgeQuery::TokenHolder(token)) => encode(Ok(source.token_holder(&token))),
         Ok(EdgeQuery::Capacity) => encode(Ok(source.capacity().await)),
         Ok(EdgeQuery::Batches) => encode(Box::pin(source.batches()).await),
         Ok(EdgeQuery::Files) => encode(Box::pin(source.files()).await),

@@ -10,6 +10,7 @@ use tidegate_proto::v1::{RollupPeriod, UsageQuestion};
 use tidegate_quota::{Dimension, Funding, Limit, Period, Remaining, Scope, StoreDown, Window};
 use tidegate_routing::ModelIndex;
 
+use super::last_rejection::{self, RejectionSearch};
 use super::{Reading, UsageCoverage, of_key, totals};
 use crate::active_config::auth::{Principal, Restrictions};
 use crate::active_config::state::RoutingState;
@@ -98,6 +99,13 @@ struct RateLimit {
 struct KeyDetails<'a> {
     #[serde(flatten)]
     coverage: Option<UsageCoverage>,
+    /// For a token or a personal key: the e-mail address or name of its person.
+    person: Option<String>,
+    /// Whom to ask about budgets.
+    budget_contact: Option<&'a str>,
+    /// Only with `last_rejection=true`.
+    #[serde(flatten)]
+    rejection: Option<RejectionSearch>,
     restricts_models: bool,
     zdr: bool,
     /// The least that is left of any budget which counts all requests.
@@ -122,6 +130,7 @@ struct LimitUse<'a> {
     resets_at: Option<String>,
     shadow: bool,
     of_person: bool,
+    per_user: bool,
     prepaid: bool,
 }
 
@@ -165,6 +174,10 @@ pub(super) async fn current(reading: &Reading<'_>, principal: &Arc<Principal>) -
     let per_minute = configured.iter().filter(of_key_itself).find(|limit| limit.dimension == Dimension::RequestsPerMinute);
     let free = configured.iter().find(|limit| limit.dimension == Dimension::FreeRequestsPerDay);
     let free_left = free.and_then(|limit| left(limit)).map(|left| u64::try_from(left).unwrap_or(0));
+    let rejection = match reading.query.get("last_rejection").as_deref() {
+        Some("true") => Some(Box::pin(last_rejection::find(shared, principal)).await),
+        _ => None,
+    };
     let key = Key {
         label: &principal.name,
         name: &principal.name,
@@ -199,6 +212,9 @@ pub(super) async fn current(reading: &Reading<'_>, principal: &Arc<Principal>) -
         },
         tidegate: KeyDetails {
             coverage: used.scope.map(|usage_scope| UsageCoverage { usage_scope }),
+            person: reading.state.person_name(principal),
+            budget_contact: account.rules.as_ref().and_then(|rules| rules.contact(Scope::Key)),
+            rejection,
             restricts_models: account.restrictions.limits_models(),
             zdr: preferences.zdr,
             spend_remaining: limits.as_deref().and_then(spend_remaining),
@@ -295,6 +311,7 @@ fn shown(limit: &Remaining, now_ms: u64) -> LimitUse<'_> {
         resets_at: limit.reset_after.map(|after| UnixMillis(now_ms.saturating_add(after / 1_000)).to_string()),
         shadow: configured.shadow,
         of_person: configured.of_person,
+        per_user: configured.per_user,
         prepaid: money && configured.funding == Funding::Prepaid,
     }
 }
