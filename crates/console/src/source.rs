@@ -303,6 +303,9 @@ pub struct KeyInfo {
     pub last_used_at: Option<u64>,
     /// The actor who created it.
     pub creator: String,
+    /// Where it is declared, for a key of the Helm chart or of an `ApiKey` resource.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub declared_in: Option<String>,
     /// For a personal key, the id of its person.
     pub person: Option<String>,
     /// The revision that last changed it.

@@ -59,6 +59,8 @@ impl Command {
             Some(Body::RecordToken(token)) => {
                 !token.sub.is_empty() || token.issued_at != 0 || !token.claims.is_empty() || token.mapping != 0
             }
+            Some(Body::CreateKey(create)) => create.key.as_ref().is_some_and(|key| key.declaration.is_some()),
+            Some(Body::EditKey(edit)) => edit.declaration.is_some(),
             Some(Body::Expire(expire)) => !expire.records.is_empty(),
             Some(Body::TopUp(top_up)) => top_up.charged_micro_dollars != 0 || top_up.ends_prepayment,
             Some(Body::PutMember(put)) => put.member.as_ref().is_some_and(|member| !member.data_directory.is_empty()),

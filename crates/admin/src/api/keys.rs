@@ -2,8 +2,8 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
-use tidegate_proto::v1::{Key, KeyRole};
+use serde_json::{Map, Value, json};
+use tidegate_proto::v1::{Key, KeyDeclaration, KeyRole};
 
 use super::Written;
 
@@ -64,6 +64,36 @@ pub struct KeySpec {
     pub secrets: Vec<SecretView>,
     /// Limits and restrictions, as in a configuration file.
     pub policy: Value,
+    /// Present for a key of the Helm chart's `keys`, or of an `ApiKey` resource.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub declaration: Option<Declaration>,
+}
+
+/// What a reconciler has applied to a key that it keeps as declared. It needs feature level 8.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+#[schemars(!default, rename = "KeyDeclaration")]
+pub struct Declaration {
+    /// Where the key is declared. A reconciler finds its own keys by it.
+    pub source: String,
+    /// The declared `rotation` that the newest secret was made for.
+    pub rotation: String,
+    /// The declared settings, which tells them from later edits.
+    pub settings: Map<String, Value>,
+    /// The reconciler has disabled the key, and may enable it again. It ends when somebody else disables or enables the key.
+    pub suspended: bool,
+}
+
+impl From<KeyDeclaration> for Declaration {
+    fn from(KeyDeclaration { source, rotation, settings, suspended }: KeyDeclaration) -> Self {
+        Self { source, rotation, settings: serde_json::from_slice(&settings).unwrap_or_default(), suspended }
+    }
+}
+
+impl From<Declaration> for KeyDeclaration {
+    fn from(Declaration { source, rotation, settings, suspended }: Declaration) -> Self {
+        Self { source, rotation, settings: Value::Object(settings).to_string().into(), suspended }
+    }
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
@@ -103,6 +133,7 @@ impl From<Key> for KeySpec {
                 .map(|secret| SecretView { label: secret.label, created_at: secret.created_at, expires_at: time(secret.expires_at) })
                 .collect(),
             policy: serde_json::from_slice(&key.policy).unwrap_or_else(|_| json!({})),
+            declaration: key.declaration.map(Declaration::from),
         }
     }
 }

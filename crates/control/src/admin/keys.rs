@@ -6,6 +6,7 @@ use std::time::Duration;
 use http::StatusCode;
 use prost::Message;
 use schemars::JsonSchema;
+use secrecy::{ExposeSecret, SecretString};
 use serde::Deserialize;
 use serde_json::Value;
 use tidegate_admin::api::requests::{Edit, NewKey, Revoke, Role, Rotate};
@@ -146,7 +147,12 @@ pub(super) async fn create(admin: Admin, Write(context, body): Write<NewKey>) ->
         None => String::new(),
     };
     let imported = body.digest.as_deref().map(imported_secret).transpose()?;
-    let text = ApiKey::from_random(body.env.into(), &imported.as_ref().map_or_else(random, |secret| Ok(seed_of(secret)))?);
+    let text = match (&body.key, &imported) {
+        (Some(_), Some(_)) => return Err(AdminError::bad_request("give either `key` or `digest`")),
+        (Some(given), None) => given_key(given)?,
+        (None, Some(secret)) => ApiKey::from_random(body.env.into(), &seed_of(secret)),
+        (None, None) => ApiKey::from_random(body.env.into(), &random()?),
+    };
     let is_import = imported.is_some();
     let lifetime = KeyLifetime::of(&state);
     let expires_at = match present(&state, text.public_id()) {
@@ -165,6 +171,7 @@ pub(super) async fn create(admin: Admin, Write(context, body): Write<NewKey>) ->
         role: KeyRole::from(body.role).into(),
         policy,
         person,
+        declaration: body.declaration.map(Into::into),
         ..Key::default()
     };
     if is_import {
@@ -195,6 +202,10 @@ async fn import(admin: &Admin, context: &WriteContext, key: Key, state: &Arc<Sta
         }
     };
     Ok(IssuedKey { written: (&applied).into(), id, key: None, expires_at })
+}
+
+fn given_key(text: &SecretString) -> Result<ApiKey> {
+    ApiKey::parse(text.expose_secret()).map_err(|error| AdminError::bad_request(format!("`key` is not an API key: {error}")))
 }
 
 fn imported_secret(digest: &str) -> Result<KeySecret> {
@@ -238,6 +249,7 @@ pub(super) async fn edit(admin: Admin, Path(path): Path<KeyPath>, Write(context,
         organisation,
         workspace: body.workspace,
         expected_revision: body.expected_revision,
+        declaration: body.declaration.map(Into::into),
     };
     let applied = admin.write(&context, command::Body::EditKey(edit)).await?;
     Ok(Json((&applied).into()))
@@ -271,9 +283,24 @@ pub(super) async fn rotate(admin: Admin, Path(path): Path<KeyPath>, Write(contex
     let public_id = &path.id;
     let state = admin.read(context.consistency).await?;
     let (key, _) = present(&state, public_id)?;
-    let Some(text) = ApiKey::of_public_id(body.env.into(), &key.public_id, &random()?) else {
-        return Err(AdminError::bad_request(format!("`{public_id}` cannot be part of a key: make a new one and revoke this one")));
+    let text = match &body.key {
+        Some(given) => given_key(given)?,
+        None => ApiKey::of_public_id(body.env.into(), &key.public_id, &random()?)
+            .ok_or_else(|| AdminError::bad_request(format!("`{public_id}` cannot be part of a key: make a new one and revoke this one")))?,
     };
+    if text.public_id() != key.public_id {
+        return Err(AdminError::bad_request(format!("`key` is not an API key with the ID `{public_id}`")));
+    }
+    let secret = admin.secret(&text);
+    // A repetition must not push out the secret that is still in use.
+    if let Some((newest, older)) = key.secrets.split_last()
+        && newest.digest == secret.digest
+    {
+        let unchanged = Applied { revision: state.revision(), ..Applied::default() };
+        let previous_until = older.last().map_or(0, |previous| previous.expires_at);
+        return Ok(Json(RotatedKey { issued: issued(unchanged, path.id, &text, true, key.expires_at), previous_until }));
+    }
+
     let overlap = body.overlap_seconds.unwrap_or(OVERLAP_SECONDS);
     let now = admin.parts.clock.unix_seconds();
     let lifetime = KeyLifetime::of(&state);
@@ -285,7 +312,6 @@ pub(super) async fn rotate(admin: Admin, Path(path): Path<KeyPath>, Write(contex
     if (is_changed || lifetime.is_limited()) && previous_until != 0 && is_before(latest, previous_until) {
         previous_until = if latest > now { latest } else { 0 };
     }
-    let secret = admin.secret(&text);
     let rotate =
         RotateKey { public_id: key.public_id, secret: Some(secret.clone()), previous_until, expires_at: is_changed.then_some(expires_at) };
     let applied = admin.write(&context, command::Body::RotateKey(rotate)).await?;

@@ -2299,6 +2299,24 @@ pub struct Key {
     /// It was disabled with its person or creator, and is enabled with them.
     #[prost(bool, tag = "13")]
     pub disabled_with_person: bool,
+    #[prost(message, optional, tag = "14")]
+    pub declaration: ::core::option::Option<KeyDeclaration>,
+}
+/// What a reconciler has applied to a key that it keeps as declared. Edges do not read it.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct KeyDeclaration {
+    /// Where the key is declared. A reconciler finds its own keys by it.
+    #[prost(string, tag = "1")]
+    pub source: ::prost::alloc::string::String,
+    /// The declared `rotation` that the newest secret was made for.
+    #[prost(string, tag = "2")]
+    pub rotation: ::prost::alloc::string::String,
+    /// JSON of the declared settings, which tells them from later edits.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub settings: ::prost::bytes::Bytes,
+    /// The reconciler has disabled the key, and may enable it again.
+    #[prost(bool, tag = "4")]
+    pub suspended: bool,
 }
 /// Somebody who has signed in to the console, or was disabled. The name of the resource is `ISSUER#SUBJECT`.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -4469,6 +4487,8 @@ pub struct EditKey {
     /// Rejected unless this is the revision that has last changed the key; absent means do not care.
     #[prost(uint64, optional, tag = "8")]
     pub expected_revision: ::core::option::Option<u64>,
+    #[prost(message, optional, tag = "9")]
+    pub declaration: ::core::option::Option<KeyDeclaration>,
 }
 /// Adds a secret; the one before it holds until a time. At most two are active, so the oldest leaves.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -167,7 +167,7 @@ pub(super) fn run(command: &KeysCommand, output: &mut Output) -> anyhow::Result<
         }
         KeysCommand::Rotate { id, overlap_hours, expiry, reason, plane } => {
             let overlap_seconds = Some(overlap_hours.saturating_mul(3_600));
-            let body = Rotate { overlap_seconds, expires_at: expiry.at(), env: Env::Live, reason: reason.or("tidegate keys rotate") };
+            let body = Rotate { overlap_seconds, expires_at: expiry.at(), reason: reason.or("tidegate keys rotate"), ..Rotate::default() };
             let response = post::<RotatedKey>(plane, &path(plane, id, "/rotate")?, &body)?;
             let until = Some(response.previous_until).filter(|until| *until > 0);
             let ends = until.map_or_else(|| "ended at once".to_owned(), |until| format!("holds until {}", moment(until)));

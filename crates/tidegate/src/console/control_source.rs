@@ -137,6 +137,7 @@ fn key_info(resource: &Resource, organisations: &HashMap<String, String>) -> Opt
         id: key.public_id,
         name: key.name,
         creator: key.creator,
+        declared_in: key.declaration.map(|declaration| declaration.source),
         policy: key.policy,
     })
 }

@@ -1,10 +1,14 @@
 //! Changes of API keys.
 
 use schemars::JsonSchema;
+use secrecy::SecretString;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 use tidegate_proto::v1::KeyRole;
 use tidegate_runtime::api_key::KeyEnv;
+
+use super::configuration::expose_any;
+use crate::api::Declaration;
 
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -22,6 +26,11 @@ pub struct NewKey {
     pub role: Role,
     /// Imports a key of LiteLLM instead of generating one: `sha256:` and the 64 hex digits of its digest. Repeating it changes nothing.
     pub digest: Option<String>,
+    /// Stores this API key instead of generating one, for a client that saves the key first. `tidegate key new` makes one.
+    #[schemars(with = "Option<String>")]
+    #[serde(default, serialize_with = "expose_any")]
+    pub key: Option<SecretString>,
+    pub declaration: Option<Declaration>,
     /// Makes it a personal key of this person, who must have signed in to the console.
     pub person: Option<String>,
     /// Creates the key in the disabled state.
@@ -48,6 +57,7 @@ pub struct Edit {
     #[serde(alias = "organization")]
     pub organisation: Option<String>,
     pub workspace: Option<String>,
+    pub declaration: Option<Declaration>,
     /// The `revision` of the key that the change was decided on.
     pub expected_revision: Option<u64>,
     /// The reason for the change, for the audit log.
@@ -59,6 +69,10 @@ pub struct Edit {
 #[serde(deny_unknown_fields)]
 pub struct Rotate {
     pub overlap_seconds: Option<u64>,
+    /// Stores this API key, which must have the same ID, instead of generating one. Repeating it changes nothing.
+    #[schemars(with = "Option<String>")]
+    #[serde(default, serialize_with = "expose_any")]
+    pub key: Option<SecretString>,
     /// The new expiry of the key in Unix seconds; 0 is never. Default: the present one, within `defaults.max_key_lifetime`.
     pub expires_at: Option<u64>,
     #[serde(default)]

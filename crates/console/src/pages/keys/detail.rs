@@ -34,6 +34,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
             dt { "State" } dd { (state(&key, cx.now_ms)) @if key.secrets.len() > 1 { " " span.tag { "two secrets, after a rotation" } } }
             dt { "Team" } dd { (team_of(&key)) }
             @if let Some(person) = &key.person { dt { "Personal key of" } dd { (person) } }
+            @if let Some(source) = &key.declared_in { dt { "Declared in" } dd { (source) ". Change and rotate it there." } }
             dt { "Limits" } dd { (limits::summary(&PolicyOutline::of(&policy).limits)) }
             dt { "Expires" } dd { (time(key.expires_at)) }
             dt { "Created" } dd { (time(key.created_at)) @if !key.creator.is_empty() { " by " (format::actor(&key.creator)) } }

@@ -15,6 +15,8 @@ const SECRETS: usize = 2;
 /// Longest name and policy, bytes.
 const NAME_BYTES: usize = 256;
 const POLICY_BYTES: usize = 64 << 10;
+/// It repeats the policy.
+const DECLARATION_BYTES: usize = 2 * POLICY_BYTES;
 
 pub(super) fn create(draft: &mut Draft<'_>, asked: &CreateKey) -> Result<String, Rejected> {
     draft.expect_revision(asked.expected_revision)?;
@@ -52,6 +54,12 @@ pub(super) fn edit(draft: &mut Draft<'_>, asked: &EditKey) -> Result<(), Rejecte
     }
     // From here on it has a state of its own.
     key.disabled_with_person &= asked.disabled.is_none();
+    if let Some(declaration) = &mut key.declaration {
+        declaration.suspended &= asked.disabled.is_none();
+    }
+    if asked.declaration.is_some() {
+        key.declaration.clone_from(&asked.declaration);
+    }
     fn set<T: Clone>(field: &mut T, asked: Option<&T>) {
         if let Some(asked) = asked {
             *field = asked.clone();
@@ -127,6 +135,9 @@ pub(super) fn put(draft: &mut Draft<'_>, id: &Id, key: &Key) -> Result<(), Rejec
     }
     if key.policy.len() > POLICY_BYTES {
         return malformed("the policy is larger than 64 KiB");
+    }
+    if key.declaration.as_ref().is_some_and(|declaration| declaration.encoded_len() > DECLARATION_BYTES) {
+        return malformed("the declaration is larger than 128 KiB");
     }
     draft.put(id, Some(key.encode_to_vec().into()), Reach::All);
     Ok(())

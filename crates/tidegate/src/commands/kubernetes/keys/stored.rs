@@ -119,6 +119,7 @@ impl ManagedKey<'_> {
                 policy,
                 disabled: Some(disabled),
                 expires_at: Some(expires_at.unwrap_or(0)),
+                declaration: None,
                 expected_revision: Some(revision),
                 reason: self.reason.to_owned(),
             };
