@@ -21,6 +21,7 @@ pub mod read;
 mod response;
 mod routes;
 mod server;
+pub mod team_metrics;
 pub mod words;
 
 pub use access::{Access, Certificate, Permission, Principal};

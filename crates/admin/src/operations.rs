@@ -127,7 +127,7 @@ struct Process {
 }
 
 /// Metrics in the Prometheus text format.
-struct Exposition(String);
+pub(crate) struct Exposition(pub(crate) String);
 
 impl IntoResponse for Exposition {
     fn into_response(self) -> Response {

@@ -39,6 +39,7 @@ mod routes;
 mod scim;
 mod sign_ins;
 mod status;
+mod team_metrics;
 #[cfg(test)]
 mod tests;
 mod usage;

@@ -314,7 +314,8 @@ impl Node {
             let readiness = Readiness::new();
             tasks.spawn("readiness", ready(readiness.condition("cluster"), Arc::clone(&standing), waits_for, tasks.shutdown().clone()));
             let region = Some(config.consensus.region.as_str().into());
-            server.serve(Operations { registry, region, readiness, ..Operations::default() }, &operations);
+            let routes = tidegate_admin::team_metrics::routes(api.clone());
+            server.serve(Operations { registry, region, readiness, routes, access: config.access.clone() }, &operations);
         }
         let bound = NodeBound { raft: raft.address, sync: sync.address, admin: admin_listener.address, operations: operations_bound };
         Ok(Node {

@@ -91,6 +91,7 @@ pub const SECTIONS: &[Section] = &[
     edge::FOLLOWING,
     limits::LIMITS,
     limits::LEDGER,
+    limits::TEAMS,
     control::CONSENSUS,
     control::HEALTH,
     control::SHARES,

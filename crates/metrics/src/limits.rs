@@ -79,3 +79,30 @@ pub(super) const LEDGER: Section = Section {
         counter("tidegate_ledger_recovered_total", &[], "Requests that a crash had left open and that a later start settled."),
     ],
 };
+
+const OF_BUDGET: &[&str] = &["organisation", "workspace", "budget", "models", "providers", "shadow", "counted_in"];
+
+pub(super) const TEAMS: Section = Section {
+    title: "Teams",
+    role: Role::Both,
+    text: "They are only at `/metrics/teams`, which [needs a token](../guides/quotas.md#budgets-in-prometheus), and have no `region`. \
+           An organization's own series have an empty `workspace`.",
+    metrics: &[
+        gauge(
+            "tidegate_team_spend_usd",
+            &["organisation", "workspace", "period"],
+            "What was charged in the present `day` or `month`, in UTC.",
+        ),
+        gauge(
+            "tidegate_team_budget_usd",
+            OF_BUDGET,
+            "The amount of a budget that is not per user. `counted_in` is empty for a global one, and otherwise a region or an edge.",
+        ),
+        gauge("tidegate_team_budget_used_usd", OF_BUDGET, "What is spent or reserved of it in its present period."),
+        gauge(
+            "tidegate_team_metrics_missing",
+            &["what"],
+            "What the others lack: `teams` beyond the 1,000 that spend most, `budgets` beyond the 5,000 fullest, and `regions` that did not respond.",
+        ),
+    ],
+};

@@ -10,6 +10,7 @@ mod requests;
 mod shares;
 mod status;
 mod stored;
+mod teams;
 mod usage;
 
 use std::collections::BTreeSet;
@@ -36,6 +37,9 @@ pub(super) use health::quality_table;
 pub use queries::settings_of;
 
 pub(crate) fn routes(source: EdgeSource) -> Routes {
+    // An edge of a mesh knows only a part of what a team has spent.
+    let is_standalone = source.shared.config.control.is_none();
+    let of_teams = if is_standalone { tidegate_admin::team_metrics::routes(source.clone()) } else { Routes::new() };
     Routes::new()
         .get("/status", status::status, Public.to("getEdgeStatus", "whether this edge serves, and whether what it depends on responds"))
         .get("/explain/{id}", explain, Read.to("explainGeneration", "how a generation was routed"))
@@ -43,6 +47,7 @@ pub(crate) fn routes(source: EdgeSource) -> Routes {
         .get("/quota/shares", shares::shares, Read.to("getShares", "shares of limits that span regions, by ?key="))
         .merge(read::routes())
         .with_state(source)
+        .merge(of_teams)
 }
 
 /// What operators can read of a running edge.

@@ -18,7 +18,7 @@ const KEY_VARIABLE: &str = "EDGE_TEST_KEY";
 /// A running edge, killed when the test ends early.
 pub(crate) struct Edge {
     pub(crate) process: Process,
-    operations: SocketAddr,
+    pub(crate) operations: SocketAddr,
     pub(crate) listener: SocketAddr,
 }
 

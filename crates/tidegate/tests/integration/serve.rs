@@ -5,6 +5,7 @@ mod guide;
 mod requests;
 mod restrictions;
 pub(crate) mod rig;
+mod team_metrics;
 
 use std::collections::BTreeSet;
 use std::fs;

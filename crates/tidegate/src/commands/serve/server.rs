@@ -128,7 +128,8 @@ impl Server {
         let makes_backups = config.process.backups.enabled && !options.is_dev;
         let backups = makes_backups.then(|| Backups::new(&config.process.backups, &directory, node.admin().in_process(), &registry));
         let backups = backups.transpose().context("register metrics")?;
-        let mut services = Services { registry, telemetry, routes: options.routes, ..Services::default() };
+        let routes = options.routes.merge(tidegate_admin::team_metrics::routes(node.admin().clone()));
+        let mut services = Services { registry, telemetry, routes, ..Services::default() };
         // No `state_dir`: the control node is always there, and the boot guard would take a `kill -9` for the fault of the last change.
         let endpoint = ControlEndpoint { address: EmbeddedNode::SYNC_ADDRESS.to_owned(), region: None };
         config.edge.control = Some(ControlLinkConfig { is_only_edge: true, ..ControlLinkConfig::new(SERVER_EDGE, vec![endpoint]) });
