@@ -29,6 +29,7 @@ QUICK = {
     "redis-sentinel",
     "external-secrets",
     "monitoring",
+    "team-keys",
     "one-region",
     "invited",
     "migrate",

@@ -30,7 +30,13 @@ KEYS: dict[str, Any] = {
     "additionalProperties": {
         "type": ["object", "null"],
         "additionalProperties": False,
-        "properties": {"organisation": {"type": "string"}, "workspace": {"type": "string"}, "policy": {"type": "object"}},
+        "properties": {
+            "organisation": {"type": "string"},
+            "workspace": {"type": "string"},
+            "policy": {"type": "object"},
+            "rotation": {"type": ["string", "integer"]},
+            "overlapSeconds": {"type": "integer", "minimum": 0},
+        },
         "patternProperties": {"^organization$": {"type": "string"}},
     },
 }

@@ -67,7 +67,9 @@ EXEMPT = {
     "they name another installation": "nameOverride fullnameOverride namespaceOverride control.config.data_dir control.enabled enabled",
     "they say how state comes about": """
         control.cluster.founder control.cluster.fromBackup control.cluster.join declare.prune declare.forceConflicts declare.manager
+        declare.reason
     """,
+    "tests/cluster/test_gitops.py changes them": "teamKeys.enabled teamKeys.namespaces teamKeys.crd",
     "the feature level never falls": "control.finalizeFeatureLevel control.migrate control.config.finalize_feature_level",
 }
 

@@ -509,6 +509,8 @@ declare:
   forceConflicts: false
   # -- Field manager of `mesh`. Empty: `file`. After a move from `tidegate serve`, `serve` continues to manage the resources of its file.
   manager: ""
+  # -- Reason that the audit log records for these values, such as the commit. Empty: the release, its revision and a digest of the values.
+  reason: ""
   # -- Secrets with the keys of providers, as `envFrom` of a container. A change of such a Secret is applied within seconds.
   # @type list of object
   extraEnvFrom: []
@@ -518,9 +520,24 @@ declare:
   # -- The values of `pods`, for this pod: such as a volume for `file:` references.
   # @type pod
   pod: {}
-# -- API keys, by name. Each is stored in the Secret `<fullname>-key-<name>`. Example: `{search: {workspace: search}}`
+# -- API keys, by name. Each is stored in the Secret `<fullname>-key-<name>`. Example: `{search: {workspace: search}}`.
+# A change of `rotation` gives a key a new secret, and the old one works for `overlapSeconds` (a day) more.
 # @type keys
 keys: {}
+
+# == API keys of teams ==
+# Teams declare API keys in their own namespaces, as `ApiKey` resources: docs/operate/gitops.md.
+teamKeys:
+  # -- Run the controller of `ApiKey` resources. Any release with control nodes can, for its own Kubernetes cluster.
+  enabled: false
+  # -- The workspace of each namespace, such as `{search-prod: search}`. The namespaces must exist. The controller may read and write their Secrets.
+  # @type map of string
+  namespaces: {}
+  # -- Install the CustomResourceDefinition, which stays after an uninstall. Set it in only one release of a Kubernetes cluster.
+  crd: true
+  # -- The values of `pods`, for the controller.
+  # @type pod
+  pod: {}
 
 # == Jobs ==
 # -- The values of `pods`, for the auxiliary pods that create certificates and keys, apply `mesh`, take backups and run tests.
@@ -573,6 +590,8 @@ demo:
 monitoring:
   # -- Create a PodMonitor (Prometheus Operator).
   podMonitor: false
+  # -- Secret with one of `admin.tokens` under `token`. A second PodMonitor then scrapes the spend and budgets of teams. Set it in one release.
+  teamsTokenSecretName: ""
   # -- Annotations for a Prometheus that finds pods by `prometheus.io/scrape`.
   annotations: false
   # -- Scrape interval.

@@ -14,7 +14,7 @@ use tidegate_proto::{Kind, header_secret};
 use tidegate_runtime::text_file;
 use tidegate_spec::catalog::{Supplied, endpoint_name};
 use tidegate_spec::document::json::{as_written, canonical, sorted};
-use tidegate_spec::document::{self, Node, Problem, read_file};
+use tidegate_spec::document::{self, Node, Problem, SPELLINGS, read_file};
 use tidegate_spec::resource::provider::credential::{default_name, well_known};
 use tidegate_spec::resource::section_of;
 use tidegate_spec::value::SecretRef;
@@ -72,14 +72,19 @@ pub(crate) fn declared(name: &str, text: impl Into<String>, environment: &Enviro
     }
 }
 
+/// Whether a section of a file becomes resources.
+pub(crate) fn is_declarable(section: &str) -> bool {
+    let section = SPELLINGS.iter().find(|spelling| spelling.accepted == section).map_or(section, |spelling| spelling.stored);
+    section == "catalog" || Kind::ALL.into_iter().any(|kind| kind != Kind::Key && section_of(kind) == section)
+}
+
 /// The same for a text that has been read.
 pub(crate) fn of_reading(reading: document::Reading<File>, environment: &Environment, check: Check) -> (Option<ResourceFile>, Report) {
     let tree = reading.tree.clone();
     let supplied = Supplied::of(&reading);
     let (_, mut report) = tidegate_spec::validate(reading, environment, Secrets::Optional, Scope::Part, check);
     for entry in tree.entries() {
-        let declarable = Kind::ALL.into_iter().any(|kind| kind != Kind::Key && section_of(kind) == &*entry.key);
-        if !declarable && !matches!(&*entry.key, "catalog" | "catalog_file" | "keys") {
+        if !is_declarable(&entry.key) && !matches!(&*entry.key, "catalog_file" | "keys") {
             let problem =
                 Problem::at(&tree, &entry.node, format!("`{}` is not part of the agreed state and is left out", entry.key)).warning();
             report.problems.push(problem.help("it belongs into the file of each process"));

@@ -221,7 +221,7 @@ pub const EXPORTED: &str = "# Exported at revision";
 const GENERATED: &str = "TIDEGATE_GENERATED_SECRET";
 
 /// The sections that configure the process. All others are resources.
-const SETTINGS: [&str; 20] = [
+pub(crate) const SETTINGS: [&str; 20] = [
     "region",
     "public_url",
     "trusted_proxies",

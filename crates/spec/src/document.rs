@@ -23,6 +23,6 @@ pub use escape::visible;
 pub(crate) use place::Place;
 pub use problem::{Finding, Problem, Report, Scope, Severity, Source};
 pub(crate) use read::read_structure;
-pub use read::{Environment, Reading, read, read_file, read_with};
+pub use read::{Environment, Reading, read, read_file, read_source, read_tree, read_with};
 pub use spelling::{SPELLINGS, Spelling};
 pub use tree::{Entry, Node, SourceId, Span, Value};

@@ -91,13 +91,20 @@ pub fn introduced(before: &[Fault], mut after: Vec<Fault>) -> Vec<Fault> {
 
 /// Adds the faults of a file's resources to its report, each at its place.
 pub fn add_to_report(faults: &[Fault], report: &mut Report) {
-    let unreported = faults.iter().filter(|fault| fault.effect != FaultEffect::NeedsLevel8);
-    let mut unreported = unreported.filter_map(|fault| Some((fault.problem.resource.as_ref()?, fault))).peekable();
     // The tree was freed. Only a file with faults is parsed again.
-    let Some(tree) = unreported.peek().and_then(|_| Node::read(&report.sources.first()?.text, 0, &mut Vec::new())) else { return };
-    for (id, Fault { problem, effect }) in unreported {
+    if !faults.is_empty()
+        && let Some(tree) = report.sources.first().and_then(|source| Node::read(&source.text, 0, &mut Vec::new()))
+    {
+        add_at(faults, &tree, report);
+    }
+}
+
+/// The same for the resources in a tree.
+pub fn add_at(faults: &[Fault], tree: &Node, report: &mut Report) {
+    for Fault { problem, effect } in faults.iter().filter(|fault| fault.effect != FaultEffect::NeedsLevel8) {
+        let Some(id) = &problem.resource else { continue };
         let Ok(kind) = id.kind.parse() else { continue };
-        let resource = Place::of(&tree).get(section_of(kind)).get(&id.name);
+        let resource = Place::of(tree).get(section_of(kind)).get(&id.name);
         let steps = problem.path.split(['.', '[', ']']).filter(|step| !step.is_empty());
         let place = steps.fold(resource, |place, step| step.parse().map_or_else(|_| place.get(step), |index| place.item(index)));
         let found = problem.help.iter().fold(place.problem(&problem.message), |found, help| found.help(help));

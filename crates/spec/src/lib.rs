@@ -29,4 +29,4 @@ pub use config::{Config, ProcessConfig, parse, validate};
 pub use document::{Environment, Report, Scope};
 pub use file::File;
 pub use mesh::{Check, MeshConfig, Policies, StateProblem};
-pub use validator::{OpenSealed, Secrets};
+pub use validator::{OpenSealed, SECRET_PLACEHOLDER, Secrets};

@@ -9,6 +9,7 @@ mod secrets;
 use std::collections::{HashMap, HashSet};
 
 pub(crate) use files::Files;
+pub use secrets::SECRET_PLACEHOLDER;
 pub(crate) use secrets::{is_placeholder, placeholder};
 use tidegate_routing::DataPolicy;
 

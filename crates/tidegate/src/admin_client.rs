@@ -336,6 +336,11 @@ fn is_unauthorized(error: &anyhow::Error) -> bool {
     matches!(error.downcast_ref(), Some(Rejected { status: StatusCode::UNAUTHORIZED, .. }))
 }
 
+/// Whether the control node has rejected a request because of what it has stored.
+pub(crate) fn is_conflict(error: &anyhow::Error) -> bool {
+    matches!(error.downcast_ref(), Some(Rejected { status: StatusCode::CONFLICT, .. }))
+}
+
 /// Turns a 404 into `None`.
 pub(crate) fn if_found<T>(response: anyhow::Result<T>) -> anyhow::Result<Option<T>> {
     match response {

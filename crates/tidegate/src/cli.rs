@@ -244,11 +244,12 @@ Exit codes: 0 valid, 1 a probe failed, 2 invalid. Missing secrets and certificat
 Examples:
   tidegate check tidegate.yaml
   tidegate check tidegate.yaml --probe
+  tidegate check one-region.yaml mesh.yaml
   tidegate check tidegate.yaml --json | jq '.problems[].path'")]
 pub(crate) struct CheckArgs {
-    /// Configuration file.
-    #[arg(value_name = "FILE", value_hint = ValueHint::FilePath)]
-    pub(crate) file: PathBuf,
+    /// Configuration file, or the files of the Helm chart's values in the order of Helm's `-f`.
+    #[arg(value_name = "FILE", value_hint = ValueHint::FilePath, required = true)]
+    pub(crate) files: Vec<PathBuf>,
     /// Print one JSON object instead of text.
     #[arg(long)]
     pub(crate) json: bool,

@@ -169,7 +169,12 @@ def test_selectors_have_no_version(manifests: list[Manifest]) -> None:
 
 def test_every_object_is_in_the_namespace_that_values_name(case: Case) -> None:
     for manifest in rendered(merged(case.values, {"namespaceOverride": "elsewhere", "extraObjects": []})):
-        assert manifest["metadata"]["namespace"] == "elsewhere", manifest["metadata"]["name"]
+        expected: list[str | None] = ["elsewhere"]
+        if manifest["kind"] in ("CustomResourceDefinition", "ClusterRole", "ClusterRoleBinding"):
+            expected = [None]
+        elif manifest["metadata"]["name"] == "tidegate-team-keys-elsewhere":
+            expected = list(case.values["teamKeys"]["namespaces"])
+        assert manifest["metadata"].get("namespace") in expected, manifest["metadata"]["name"]
         assert "llm" not in json.dumps(manifest).replace("llm.example", ""), (
             f"{manifest['metadata']['name']} names the release's own namespace"
         )
@@ -231,6 +236,8 @@ REFUSED = [
         {"region": "us", "control": {"cluster": {"founder": "eu"}}, "mesh": {"models": {"a/b": {}}}},
         "belong in the release of region eu",
     ),
+    ({"teamKeys": {"namespaces": {"shop": "shop"}}}, "set teamKeys.enabled"),
+    ({"teamKeys": {"enabled": True, "namespaces": {"llm": "shop"}}}, "declare its API keys in `keys`"),
     ({"edge": {"tls": {"source": "secret"}}}, "edge.tls.secretName"),
     ({"identity": {"source": "cert-manager"}}, "identity.issuerRef"),
     ({"edge": {"tls": {"source": "none"}, "service": {"httpPort": 0}}}, "clients could not connect"),
@@ -326,6 +333,38 @@ def test_the_pod_that_applies_the_mesh_reads_only_its_own_secrets() -> None:
         "one",
     }
     assert "literal" not in json.dumps(one(manifests, "ConfigMap", "tidegate-declare"))
+
+
+def test_the_audit_log_gets_a_reason_for_each_commit_which_restarts_nothing() -> None:
+    def reason(values: Manifest) -> str:
+        return str(one(rendered(values), "ConfigMap", "tidegate-declare")["data"]["reason"])
+
+    values = {"keys": {"search": {}}}
+    assert reason(values) != reason({"keys": {"shop": {}}})
+    commit = merged(values, {"declare": {"reason": "a1b2 Add a key"}})
+    assert reason(commit) == "a1b2 Add a key"
+    assert changed(values, commit) == {"ConfigMap/tidegate-declare"}
+
+
+def test_the_controller_of_team_keys_is_off_by_default_and_reaches_only_the_secrets_of_bound_namespaces() -> None:
+    assert not [manifest for manifest in rendered({}) if "team-keys" in json.dumps(manifest) or manifest["kind"].startswith("Cluster")]
+    manifests = rendered(read(CHART / "ci" / "team-keys.yaml"))
+    own = [manifest for manifest in manifests if manifest["metadata"]["labels"]["app.kubernetes.io/component"] == "team-keys"]
+    with_secrets = [manifest for manifest in own if any("secrets" in rule["resources"] for rule in manifest.get("rules", []))]
+    assert {(role["kind"], role["metadata"]["namespace"]) for role in with_secrets} == {("Role", "search-prod"), ("Role", "shop")}
+    assert "team-keys" in json.dumps(one(manifests, "NetworkPolicy", "tidegate-control")["spec"]["ingress"])
+
+
+def test_the_binary_takes_the_values(case: Case, tmp_path: Path) -> None:
+    binary = os.environ.get("TIDEGATE")
+    if not binary:
+        pytest.skip("TIDEGATE names no binary")
+    # Defaults first, as Helm lays them.
+    (tmp_path / "values.yaml").write_text(yaml.safe_dump(case.values))
+    checked = subprocess.run(
+        [binary, "check", CHART / "values.yaml", tmp_path / "values.yaml"], capture_output=True, text=True, check=False
+    )
+    assert checked.returncode == 0, checked.stderr
 
 
 def test_the_routes_and_the_network_policy_of_the_console_follow_its_addresses() -> None:

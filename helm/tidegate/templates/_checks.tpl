@@ -72,6 +72,20 @@
 {{- if and (or .Values.mesh .Values.keys .Values.demo.enabled) (not $control.enabled) -}}
 {{- fail "mesh, keys and demo need control.enabled: without control nodes, configure providers and keys in edge.config" -}}
 {{- end -}}
+{{- /* `--reuse-values` brings no defaults of a newer chart. */ -}}
+{{- $teamKeys := default dict .Values.teamKeys -}}
+{{- if and $teamKeys.enabled (not $control.enabled) -}}
+{{- fail "teamKeys.enabled needs control.enabled: enable it in a region with control nodes" -}}
+{{- end -}}
+{{- if and $teamKeys.namespaces (not $teamKeys.enabled) -}}
+{{- fail "teamKeys.namespaces has no effect: set teamKeys.enabled" -}}
+{{- end -}}
+{{- if hasKey (default dict $teamKeys.namespaces) (include "tidegate.namespace" .) -}}
+{{- fail "teamKeys.namespaces has the namespace of the release, whose Secrets include the mesh's CA: declare its API keys in `keys`" -}}
+{{- end -}}
+{{- if and .Values.monitoring.teamsTokenSecretName (not $control.enabled) $peers -}}
+{{- fail "monitoring.teamsTokenSecretName: edges of a mesh do not know what teams have spent; set it in a region with control nodes" -}}
+{{- end -}}
 {{- if and (eq .Values.identity.source "cert-manager") (not .Values.identity.issuerRef.name) -}}
 {{- fail "identity.source is cert-manager: name an issuer in identity.issuerRef, such as {kind: ClusterIssuer, name: mesh}" -}}
 {{- end -}}

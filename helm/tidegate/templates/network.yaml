@@ -104,7 +104,7 @@ spec:
         {{- include "tidegate.pods" (dict "root" . "components" (list "edge")) | nindent 8 }}
       ports: [{ port: sync }]
     - from:
-        {{- include "tidegate.pods" (dict "root" . "components" (list "declare" "backup" "test")) | nindent 8 }}
+        {{- include "tidegate.pods" (dict "root" . "components" (concat (list "declare" "backup" "test") (ternary list (list "team-keys") (empty (.Values.teamKeys).enabled)))) | nindent 8 }}
       ports: [{ port: admin }]
     {{- end }}
     - {{- toYaml $metrics | nindent 6 }}

@@ -19,4 +19,5 @@ data:
     \ true\n    allow_private_addresses: true\n    auth: header:x-api-key\n    base_url: http://tidegate-demo.tidegate.svc.cluster.local:7412\n    credentials:\n\
     \    - env:SIMULATED_KEY\n    dialect: anthropic-messages\n    name: Saltmarsh\n"
   keys.json: '{"demo":{}}'
+  reason: release tidegate, values bd166afe705ea649
   env.json: '{"env":[],"envFrom":[]}'

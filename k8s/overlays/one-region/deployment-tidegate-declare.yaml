@@ -36,7 +36,7 @@ spec:
         - reconcile
         - --namespace=tidegate
         - --name=tidegate
-        - --reason=release tidegate
+        - --reason-file=/etc/tidegate/declared/reason
         - --operations=0.0.0.0:9090
         - --keys=/etc/tidegate/declared/keys.json
         - --env=/etc/tidegate/declared/env.json

@@ -73,8 +73,29 @@ pub fn read_with<T: DeserializeOwned>(
     // Before the edit: a secret in a section that it removes may be on a line that a message quotes.
     mask::secrets(&tree, &mut report.sources);
     edit(&mut tree, &mut report);
-    tree.number_all();
+    finish(tree, report)
+}
 
+/// Like [`read`], for a tree that was put together from the sources of `report`. The environment overrides nothing in it.
+pub fn read_tree<T: DeserializeOwned>(mut tree: Node, mut report: Report) -> Result<Reading<T>, Report> {
+    spelling::normalize(&mut tree, &mut report.problems);
+    mask::secrets(&tree, &mut report.sources);
+    finish(tree, report)
+}
+
+/// Adds a text to the sources of `report`, and parses it for [`read_tree`].
+pub fn read_source(name: &str, text: String, report: &mut Report) -> Option<Node> {
+    let tree = Node::read(&text, report.sources.len(), &mut report.problems);
+    report.sources.push(Source { name: name.to_owned(), text });
+    match &tree {
+        Some(tree) => mask::secrets(tree, &mut report.sources),
+        None => mask::unreadable(&mut report.sources),
+    }
+    tree
+}
+
+fn finish<T: DeserializeOwned>(mut tree: Node, mut report: Report) -> Result<Reading<T>, Report> {
+    tree.number_all();
     let mut whole = None;
     let Some(file) = read_structure(&mut tree, &mut whole, &mut report) else {
         report.tidy();

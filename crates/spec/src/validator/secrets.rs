@@ -120,8 +120,10 @@ impl Validator<'_> {
 }
 
 /// Stands in for a secret that is not here, so that the rest of the configuration can be checked.
+pub const SECRET_PLACEHOLDER: &str = "not-set";
+
 pub(crate) fn placeholder() -> SecretString {
-    SecretString::from("not-set")
+    SecretString::from(SECRET_PLACEHOLDER)
 }
 
 pub(crate) fn is_placeholder(secret: &SecretString) -> bool {

@@ -1,5 +1,6 @@
 //! `tidegate apply` and related commands, which show and change the current configuration and its history.
 
+mod chart;
 pub(super) mod ownership;
 pub(super) mod rejections;
 mod request;
@@ -84,12 +85,15 @@ pub(crate) struct ApplyArgs {
 #[command(after_help = "\
 Exit codes: 0 no differences, 1 differences, 2 invalid file.
 
-Example:
-  tidegate diff -f mesh.yaml")]
+For the values of the Helm chart, it shows what `helm upgrade` would do to `mesh` and `keys`, with the settings of `declare`.
+
+Examples:
+  tidegate diff -f mesh.yaml
+  tidegate diff -f one-region.yaml -f mesh.yaml")]
 pub(crate) struct DiffArgs {
-    /// Configuration file to compare.
-    #[arg(long, short, value_name = "FILE", value_hint = ValueHint::FilePath)]
-    file: PathBuf,
+    /// Configuration file to compare, or a file of the Helm chart's values. Repeat it for values, as with Helm.
+    #[arg(long, short, value_name = "FILE", value_hint = ValueHint::FilePath, required = true)]
+    file: Vec<PathBuf>,
     /// Also report the resources that `apply --prune` would delete.
     #[arg(long)]
     prune: bool,
@@ -233,9 +237,12 @@ pub(super) fn apply(args: &ApplyArgs, output: &mut Output) -> anyhow::Result<Exi
 }
 
 pub(super) fn diff(args: &DiffArgs, output: &mut Output) -> anyhow::Result<ExitCode> {
-    let Some(mut declared) = read(&args.file, output) else { return Ok(ExitCode::from(BAD_CONFIG)) };
+    if tidegate_config::chart::are_values(&args.file) {
+        return chart::diff(args, output);
+    }
+    let Some(mut declared) = read(&args.file[0], output) else { return Ok(ExitCode::from(BAD_CONFIG)) };
     let client = AdminClient::new(&args.plane)?;
-    let request = args.manager.add_to(ChangeRequest { prune: args.prune, ..ChangeRequest::of(&mut declared) }, &args.file)?;
+    let request = args.manager.add_to(ChangeRequest { prune: args.prune, ..ChangeRequest::of(&mut declared) }, &args.file[0])?;
     let Some(plan) = plan(&declared, &client, &request, output)? else { return Ok(ExitCode::from(BAD_CONFIG)) };
     if args.plane.json {
         output.line(&plan);

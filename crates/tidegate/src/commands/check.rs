@@ -1,9 +1,11 @@
 //! `tidegate check`: validates a configuration, and prints all its problems or a summary.
 
+mod chart;
 mod probe;
 mod upgrade;
 
 use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -14,7 +16,7 @@ use tidegate_ledger::UnixMillis;
 use tidegate_pattern::matches_pattern;
 use tidegate_spec::Scope;
 use tidegate_spec::document::Finding;
-use tidegate_spec::fault::{self, EdgeFacts, FaultEffect};
+use tidegate_spec::fault::{self, EdgeFacts, Fault, FaultEffect};
 use tidegate_wire::ModelName;
 
 use super::{BAD_CONFIG, show_problems};
@@ -24,40 +26,36 @@ use probe::Probe;
 
 pub(super) fn run(args: &CheckArgs, output: &mut Output) -> anyhow::Result<ExitCode> {
     let secrets = if args.strict || args.probe { Secrets::Required } else { Secrets::Optional };
-    if tidegate_config::is_control(&args.file) {
-        anyhow::ensure!(!args.probe, "a control node has no providers: probe the file that you give to `tidegate apply`");
-        return control(args, secrets, output);
-    }
-    let is_for_server = server::is_for_server(&args.file);
-    let (config, mut report) = if is_for_server {
-        server::check(&args.file, &Environment::of_process(), secrets, tidegate_edge::check)
-    } else {
-        crate::config_file::load(&args.file, &Environment::of_process(), secrets)
+    let kind = FileKind::of(&args.files);
+    let name = args.files.iter().map(|file| file.display().to_string()).collect::<Vec<_>>().join(", ");
+    let Checked { config, report, faults, keys } = match kind {
+        FileKind::Control => {
+            anyhow::ensure!(!args.probe, "a control node has no providers: probe the file that you give to `tidegate apply`");
+            return control(&args.files[0], args, secrets, output);
+        }
+        FileKind::Values => chart::check(&args.files, secrets),
+        FileKind::Server | FileKind::Mesh | FileKind::Edge => file(&args.files[0], kind, secrets),
     };
-    let mut faults = Vec::new();
-    if let Some(config) = &config {
-        faults = tidegate_edge::auth::find_faults(&config.mesh, &EdgeFacts::default()).faults;
-        // The variables that add providers may be set only where the edge runs.
-        faults.retain(|fault| fault.effect != FaultEffect::LacksProvider || secrets == Secrets::Required);
-        fault::add_to_report(&faults, &mut report);
-    }
-    // What a server's file refers to may have been made in the console.
-    report.deny_faults(if is_for_server && secrets == Secrets::Optional { Scope::Part } else { Scope::Whole });
     let is_good = !report.has_errors();
     let config = if is_good { config } else { None };
     let probes = config.as_ref().filter(|_| args.probe).map(|config| probe::all(&config.mesh)).transpose()?.unwrap_or_default();
-    let upgrade_notes = config.as_ref().map(|config| upgrade::notes(config, &faults, is_for_server)).unwrap_or_default();
+    let upgrade_notes = config.as_ref().map(|config| upgrade::notes(config, &faults, kind != FileKind::Edge)).unwrap_or_default();
+    let counts = config.as_ref().map(|config| Counts { keys: config.mesh.keys.len() + keys, ..Counts::of(config) });
     if args.json {
-        let result = CheckResult { probes: &probes, upgrade_notes, good: is_good, ..CheckResult::of(config.as_ref(), &report) };
+        let result = CheckResult { probes: &probes, upgrade_notes, good: is_good, counts, ..CheckResult::of(config.as_ref(), &report) };
         output.line(serde_json::to_string_pretty(&result)?);
     } else {
         show_problems(&report, output);
-        let reader = if is_for_server { "for `tidegate serve` or `tidegate apply`, " } else { "" };
+        let reader = match kind {
+            FileKind::Server | FileKind::Mesh => "for `tidegate serve` or `tidegate apply`, ",
+            FileKind::Values => "for the Helm chart, ",
+            FileKind::Control | FileKind::Edge => "",
+        };
         if is_good && config.is_none() {
-            output.good(args.file.display(), format_args!("{reader}if the server has what it refers to"));
+            output.good(&name, format_args!("{reader}if the server has what it refers to"));
         }
-        if let Some(config) = &config {
-            output.good(args.file.display(), format_args!("{reader}{}", Counts::of(config)));
+        if let Some((config, counts)) = config.as_ref().zip(counts) {
+            output.good(&name, format_args!("{reader}{counts}"));
             for warning in [outdated(config), ungranted(&config.mesh)].concat() {
                 output.line(format_args!("warning: {warning}"));
             }
@@ -88,9 +86,59 @@ pub(super) fn run(args: &CheckArgs, output: &mut Output) -> anyhow::Result<ExitC
     Ok(if is_good { ExitCode::SUCCESS } else { ExitCode::from(BAD_CONFIG) })
 }
 
+/// Who reads a file. Its sections tell.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum FileKind {
+    Control,
+    Values,
+    Server,
+    Mesh,
+    Edge,
+}
+
+impl FileKind {
+    fn of(files: &[PathBuf]) -> Self {
+        match files {
+            _ if tidegate_config::chart::are_values(files) => Self::Values,
+            [file] if tidegate_config::is_control(file) => Self::Control,
+            [file] if server::is_for_server(file) => Self::Server,
+            [file] if tidegate_config::is_for_mesh(file) => Self::Mesh,
+            _ => Self::Edge,
+        }
+    }
+}
+
+#[derive(Default)]
+struct Checked {
+    config: Option<Config>,
+    report: Report,
+    faults: Vec<Fault>,
+    /// The number of API keys that are declared outside of `config`.
+    keys: usize,
+}
+
+fn file(path: &Path, kind: FileKind, secrets: Secrets) -> Checked {
+    let load = match kind {
+        FileKind::Server => server::check,
+        FileKind::Mesh => tidegate_config::load_for_mesh,
+        FileKind::Control | FileKind::Values | FileKind::Edge => tidegate_config::load,
+    };
+    let (config, mut report) = load(path, &Environment::of_process(), secrets, tidegate_edge::check);
+    let mut faults = Vec::new();
+    if let Some(config) = &config {
+        faults = tidegate_edge::auth::find_faults(&config.mesh, &EdgeFacts::default()).faults;
+        // The variables that add providers may be set only where the edge runs.
+        faults.retain(|fault| fault.effect != FaultEffect::LacksProvider || secrets == Secrets::Required);
+        fault::add_to_report(&faults, &mut report);
+    }
+    // What a server's file refers to may have been made in the console.
+    report.deny_faults(if kind == FileKind::Server && secrets == Secrets::Optional { Scope::Part } else { Scope::Whole });
+    Checked { config, report, faults, keys: 0 }
+}
+
 /// The file of a control node.
-fn control(args: &CheckArgs, secrets: Secrets, output: &mut Output) -> anyhow::Result<ExitCode> {
-    let (control, mut report) = crate::config_file::load_control(&args.file, &Environment::of_process(), secrets);
+fn control(path: &Path, args: &CheckArgs, secrets: Secrets, output: &mut Output) -> anyhow::Result<ExitCode> {
+    let (control, mut report) = crate::config_file::load_control(path, &Environment::of_process(), secrets);
     report.deny_faults(Scope::Whole);
     let control = if report.has_errors() { None } else { control };
     let upgrade_notes = control.as_ref().map(upgrade::notes_of_control).unwrap_or_default();
@@ -101,7 +149,7 @@ fn control(args: &CheckArgs, secrets: Secrets, output: &mut Output) -> anyhow::R
         show_problems(&report, output);
         if let Some(control) = &control {
             let name = &control.node.consensus.name;
-            output.good(args.file.display(), format_args!("control node `{name}` at {}", control.node.consensus.address));
+            output.good(path.display(), format_args!("control node `{name}` at {}", control.node.consensus.address));
         }
         for note in &upgrade_notes {
             output.line(format_args!("changed since {}: {note}", upgrade::PREVIOUS));
@@ -193,7 +241,7 @@ impl<'a> CheckResult<'a> {
             outdated: config.map(outdated).unwrap_or_default(),
             upgrade_notes: Vec::new(),
             probes: &[],
-            counts: config.map(Counts::of),
+            counts: None,
             problems: report.findings().collect(),
         }
     }

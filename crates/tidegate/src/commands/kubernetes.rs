@@ -4,14 +4,17 @@
 
 mod api;
 mod invite;
-mod keys;
+pub(super) mod keys;
 mod lineage;
 mod objects;
 mod pod_dialer;
+mod poll;
 mod reconcile;
 mod redis_password;
+mod rotation;
 mod scale;
 mod secrets;
+mod team_keys;
 mod wait;
 
 use std::process::ExitCode;
@@ -43,6 +46,8 @@ Example:
     Keys(keys::KeysArgs),
     /// Apply a configuration and create API keys, and do so again whenever the files or their Secrets change.
     Reconcile(reconcile::ReconcileArgs),
+    /// Give each `ApiKey` resource in the namespaces of teams an API key and a Secret, and revoke the keys of deleted ones.
+    TeamKeys(team_keys::TeamKeysArgs),
     /// Wait until `reconcile` has applied its configuration, or show why it cannot.
     Wait(wait::WaitArgs),
     /// Do nothing until stopped. It keeps a pod running for `kubectl exec`.
@@ -70,6 +75,7 @@ pub(super) fn run(command: &KubernetesCommand, output: &mut Output) -> anyhow::R
         KubernetesCommand::RedisPassword(cluster) => redis_password::run(cluster, output),
         KubernetesCommand::Keys(args) => keys::run(args, output),
         KubernetesCommand::Reconcile(args) => reconcile::run(args, output),
+        KubernetesCommand::TeamKeys(args) => team_keys::run(args, output),
         KubernetesCommand::Wait(args) => wait::run(args, output),
         KubernetesCommand::Invite(args) => invite::run(args, output),
         KubernetesCommand::Idle => tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {

@@ -108,3 +108,16 @@ fn it_announces_the_token_of_a_control_node_that_has_none() {
         assert_eq!(String::from_utf8_lossy(&output.stdout).contains("secrets/admin-token"), is_announced, "{admin}");
     }
 }
+
+#[test]
+fn only_the_file_of_an_edge_needs_keys_of_its_own() {
+    let warns = |file: &str| {
+        let path = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&path, file).unwrap();
+        let output = Command::new(env!("CARGO_BIN_EXE_tidegate")).env_clear().arg("check").arg(path.path()).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8_lossy(&output.stderr).contains("every request will be rejected")
+    };
+    assert!(!warns("catalog: shipped\norganizations: { acme: {} }"), "the keys of a mesh are in its control plane");
+    assert!(warns("catalog: shipped\nkeys: {}"));
+}

@@ -1,6 +1,7 @@
 //! Tests a cluster of 3 node processes through the CLI alone: configuration, keys, drains and a backup.
 
 mod backups;
+mod chart_values;
 mod declared_keys;
 mod ownership;
 mod parity;

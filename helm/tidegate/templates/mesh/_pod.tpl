@@ -11,7 +11,7 @@ containers:
       - reconcile
       - --namespace={{ include "tidegate.namespace" $root }}
       - --name={{ $fullname }}
-      - --reason=release {{ $root.Release.Name }}
+      - --reason-file=/etc/tidegate/declared/reason
       - --operations={{ $root.Values.listen }}:9090
       - --keys=/etc/tidegate/declared/keys.json
       - --env=/etc/tidegate/declared/env.json

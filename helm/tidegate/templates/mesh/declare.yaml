@@ -7,7 +7,10 @@
 {{- $env := list }}
 {{- range .Values.declare.extraEnv }}{{- $env = append $env (omit . "value") }}{{- end }}
 {{- /* A change replaces the pod, so that its readiness is about the new values. A restored cluster has a new id. */}}
-{{- $revision := dict "checksum/declared" (list $mesh $keys .Values.declare .Values.control.cluster.id | toJson | sha256sum | trunc 16) }}
+{{- $checksum := list $mesh $keys (omit .Values.declare "reason") .Values.control.cluster.id | toJson | sha256sum | trunc 16 }}
+{{- $revision := dict "checksum/declared" $checksum }}
+{{- /* Argo CD and `helm template` always render revision 1. */}}
+{{- $release := ternary (printf "%s, revision %d" .Release.Name (int .Release.Revision)) .Release.Name (gt (int .Release.Revision) 1) }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -16,6 +19,7 @@ data:
   mesh.yaml: |
     {{- default "{}" $mesh | nindent 4 }}
   keys.json: {{ default dict (fromYaml $keys) | toJson | quote }}
+  reason: {{ default (printf "release %s, values %s" $release $checksum) .Values.declare.reason | quote }}
   env.json: {{ dict "env" $env "envFrom" (default list .Values.declare.extraEnvFrom) | toJson | quote }}
 ---
 apiVersion: apps/v1

@@ -1,4 +1,4 @@
-//! Reports the field managers in a plan: conflicts, resources that a prune keeps, and resources of which only the managers change.
+//! Reports the field managers in a plan: conflicts, and resources that a prune keeps.
 
 use anyhow::anyhow;
 use tidegate_admin::api::{ChangeResponse, ConflictView, IdView};
@@ -18,9 +18,6 @@ pub(super) fn show(plan: &ChangeResponse, output: &mut Output) {
     }
     for one in &plan.conflicts {
         output.line(format_args!("! {}", conflict(one)));
-    }
-    if plan.plan.ownership_changes > 0 {
-        output.line(format_args!("resources that only get other managers: {}", plan.plan.ownership_changes));
     }
 }
 

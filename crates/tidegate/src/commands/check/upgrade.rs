@@ -15,11 +15,11 @@ use crate::config_file::ControlNode;
 /// The release that the notes compare with.
 pub(super) const PREVIOUS: &str = "0.6.0";
 
-/// One sentence for each change that applies. `tidegate serve` has always protected its reports.
-pub(super) fn notes(config: &Config, faults: &[Fault], is_for_server: bool) -> Vec<String> {
+/// One sentence for each change that applies. `is_applied` says that the file is not an edge's own.
+pub(super) fn notes(config: &Config, faults: &[Fault], is_applied: bool) -> Vec<String> {
     let Config { edge, mesh, .. } = config;
     let mut notes = Vec::new();
-    if !is_for_server && protects_reports(edge) {
+    if !is_applied && protects_reports(edge) {
         notes.push("`/usage`, `/explain` and `/quota/shares` of the operations port need one of `admin.tokens`".to_owned());
     }
     // The rest is in the configuration of its control plane.
@@ -27,7 +27,7 @@ pub(super) fn notes(config: &Config, faults: &[Fault], is_for_server: bool) -> V
         return notes;
     }
 
-    if !is_for_server && edge.ledger.directory.is_none() && !edge.ledger.in_memory {
+    if !is_applied && edge.ledger.directory.is_none() && !edge.ledger.in_memory {
         notes.push("without `ledger.directory`, a standalone edge keeps usage and budgets in its user's data directory".to_owned());
     }
     if !mesh.defaults.publish_models && !mesh.defaults.anonymous {

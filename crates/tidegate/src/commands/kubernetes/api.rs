@@ -1,5 +1,5 @@
-//! A minimal Kubernetes API client, for Secrets, the size of a `StatefulSet` and the address of a pod. These 5 calls do not justify a full
-//! client library.
+//! A minimal Kubernetes API client, for Secrets, `ApiKey` resources, the size of a `StatefulSet` and the address of a pod. These 7 calls do
+//! not justify a full client library.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -10,7 +10,7 @@ use anyhow::{Context, bail};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use http::{Method, Request, StatusCode, header};
+use http::{Method, Request, Response, StatusCode, header};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -18,7 +18,8 @@ use tidegate_admin::api::Received;
 use tidegate_runtime::http_client::ClientLimits;
 
 use super::Cluster;
-use super::objects::{Failure, Pod, StatefulSet, WithData};
+use super::objects::{Failure, Page, Pod, StatefulSet, WithData};
+use crate::admin_client::encode;
 use crate::blocking_client::BlockingClient;
 
 /// The content of a Secret, by key.
@@ -32,7 +33,7 @@ pub(super) struct ApiServer {
     namespace: String,
 }
 
-/// A Secret as it was read.
+/// A Secret as it was read, or as it will be created.
 pub(super) struct Secret {
     pub(super) content: Content,
     /// The whole object. A change keeps what others have put there, and is rejected when the Secret has another version by then.
@@ -40,6 +41,27 @@ pub(super) struct Secret {
 }
 
 impl Secret {
+    /// One that does not exist yet.
+    pub(super) fn new(namespace: &str, name: &str) -> Secret {
+        let metadata = json!({ "name": name, "namespace": namespace, "labels": { "app.kubernetes.io/managed-by": "tidegate" } });
+        Secret { content: Content::new(), object: json!({ "apiVersion": "v1", "kind": "Secret", "metadata": metadata, "type": "Opaque" }) }
+    }
+
+    /// Values that are not text are left out.
+    fn of(response: Received<WithData>, name: &str) -> anyhow::Result<Secret> {
+        let mut content = Content::new();
+        for (key, value) in &response.data {
+            let bytes = STANDARD.decode(value).with_context(|| format!("`{key}` of the Secret `{name}`"))?;
+            content.extend(String::from_utf8(bytes).map(|text| (key.clone(), text)));
+        }
+        Ok(Secret { content, object: response.json })
+    }
+
+    /// Its labels, owners and the like. The next write stores changes of them.
+    pub(super) fn metadata(&mut self) -> &mut Value {
+        &mut self.object["metadata"]
+    }
+
     /// The next [`ApiServer::put`] removes the keys that begin so, unless it writes them.
     pub(super) fn forget(&mut self, start: &str) {
         self.content.retain(|key, _| !key.starts_with(start));
@@ -70,42 +92,63 @@ impl ApiServer {
         Self::of(&Cluster { namespace: namespace.trim().to_owned(), name: String::new(), api: None }, timeout)
     }
 
-    /// A Secret, if there is one. Values that are not text are left out.
+    /// A Secret of the release, if there is one.
     pub(super) fn secret(&self, name: &str) -> anyhow::Result<Option<Secret>> {
-        let (status, response) = self.call(Method::GET, &self.secrets(name), &Value::Null)?;
+        self.secret_in(&self.namespace, name)
+    }
+
+    pub(super) fn secret_in(&self, namespace: &str, name: &str) -> anyhow::Result<Option<Secret>> {
+        let (status, response) = self.call(Method::GET, &format!("/api/v1/namespaces/{namespace}/secrets/{name}"), &Value::Null)?;
         if status == StatusCode::NOT_FOUND {
             return Ok(None);
         }
-        let response = good::<WithData>(status, response, &format!("read the Secret `{name}`"))?;
-        let mut content = Content::new();
-        for (key, value) in &response.data {
-            let bytes = STANDARD.decode(value).with_context(|| format!("`{key}` of the Secret `{name}`"))?;
-            content.extend(String::from_utf8(bytes).map(|text| (key.clone(), text)));
-        }
-        Ok(Some(Secret { content, object: response.json }))
+        Secret::of(good(status, response, &format!("read the Secret `{name}`"))?, name).map(Some)
     }
 
-    /// Makes a Secret, or changes the one that was read.
+    /// Makes a Secret of the release, or changes the one that was read.
     pub(super) fn put(&self, name: &str, before: Option<&Secret>, content: &Content) -> anyhow::Result<()> {
-        let (status, response) = match before {
-            None => {
-                let object = json!({
-                    "apiVersion": "v1",
-                    "kind": "Secret",
-                    "metadata": { "name": name, "labels": { "app.kubernetes.io/managed-by": "tidegate" } },
-                    "type": "Opaque",
-                    "stringData": content,
-                });
-                self.call(Method::POST, &self.secrets(""), &object)?
-            }
-            Some(before) => {
-                let mut object = before.object.clone();
-                // The API server merges this into `data`.
-                object["stringData"] = json!(content);
-                self.call(Method::PUT, &self.secrets(name), &object)?
-            }
+        self.write(before.unwrap_or(&Secret::new(&self.namespace, name)), content).map(drop)
+    }
+
+    /// Stores a Secret with `content` added to what it has, and returns the new version.
+    pub(super) fn write(&self, secret: &Secret, content: &Content) -> anyhow::Result<Secret> {
+        let metadata = &secret.object["metadata"];
+        let name = metadata["name"].as_str().unwrap_or_default();
+        let all = format!("/api/v1/namespaces/{}/secrets", metadata["namespace"].as_str().unwrap_or_default());
+        let mut object = secret.object.clone();
+        // The API server merges this into `data`.
+        object["stringData"] = json!(content);
+        let (status, response) = if metadata["resourceVersion"].is_null() {
+            self.call(Method::POST, &all, &object)?
+        } else {
+            self.call(Method::PUT, &format!("{all}/{name}"), &object)?
         };
-        good::<Value>(status, response, &format!("write the Secret `{name}`")).map(drop)
+        Secret::of(good(status, response, &format!("write the Secret `{name}`"))?, name)
+    }
+
+    /// All objects at a path, as they were at one moment.
+    pub(super) fn list<T: DeserializeOwned>(&self, path: &str) -> anyhow::Result<Vec<T>> {
+        let mut items = Vec::new();
+        let mut next = String::new();
+        loop {
+            let response = self.send(Method::GET, &format!("{path}?limit={PAGE}&continue={}", encode(&next)), &Value::Null)?;
+            if !response.status().is_success() {
+                bail!("list {path}: {}", failure(response.status(), &serde_json::from_slice(response.body()).unwrap_or_default()));
+            }
+            // Not through a `Value`, so that what `T` leaves out is never built.
+            let page: Page<T> = serde_json::from_slice(response.body()).with_context(|| format!("list {path}"))?;
+            items.extend(page.items);
+            next = page.metadata.next;
+            if next.is_empty() {
+                return Ok(items);
+            }
+        }
+    }
+
+    /// Replaces the status of the object at a path, unless that has changed since the `resourceVersion` in `object`.
+    pub(super) fn put_status(&self, path: &str, object: &Value) -> anyhow::Result<()> {
+        let (status, response) = self.call(Method::PUT, &format!("{path}/status"), object)?;
+        good::<Value>(status, response, "write the status").map(drop)
     }
 
     /// A StatefulSet, as the API server shows it.
@@ -122,20 +165,19 @@ impl ApiServer {
         Ok(pod.status.pod_ip.parse().ok())
     }
 
-    /// The path of a Secret, or of all Secrets when `name` is empty.
-    fn secrets(&self, name: &str) -> String {
-        format!("/api/v1/namespaces/{}/secrets{}{name}", self.namespace, if name.is_empty() { "" } else { "/" })
+    fn call(&self, method: Method, path: &str, body: &Value) -> anyhow::Result<(StatusCode, Value)> {
+        let response = self.send(method, path, body)?;
+        Ok((response.status(), serde_json::from_slice(response.body()).unwrap_or_default()))
     }
 
-    fn call(&self, method: Method, path: &str, body: &Value) -> anyhow::Result<(StatusCode, Value)> {
+    fn send(&self, method: Method, path: &str, body: &Value) -> anyhow::Result<Response<Bytes>> {
         let body = if body.is_null() { Bytes::new() } else { body.to_string().into() };
         let mut request = Request::builder().method(method).header(header::CONTENT_TYPE, "application/json");
         if let Some(path) = &self.token {
             let token = std::fs::read_to_string(path).with_context(|| format!("read the token {}", path.display()))?;
             request = request.header(header::AUTHORIZATION, format!("Bearer {}", token.trim()));
         }
-        let response = self.client.send(request, path, body)?;
-        Ok((response.status(), serde_json::from_slice(response.body()).unwrap_or_default()))
+        self.client.send(request, path, body)
     }
 }
 
@@ -148,13 +190,18 @@ fn good<T: DeserializeOwned>(status: StatusCode, response: Value, what: &str) ->
     if status.is_success() {
         return Received::read(response).context(what.to_owned());
     }
-    let why = Failure::deserialize(&response).map_or_else(|_| format!("the API server returned {status}"), |failure| failure.message);
-    bail!("{what}: {why}")
+    bail!("{what}: {}", failure(status, &response))
+}
+
+fn failure(status: StatusCode, response: &Value) -> String {
+    Failure::deserialize(response).map_or_else(|_| format!("the API server returned {status}"), |failure| failure.message)
 }
 
 /// Folder where a pod finds its service account.
 const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 /// Longest time for one call of a command.
 pub(super) const CALL: Duration = Duration::from_secs(30);
+/// Objects in one response. So many of the largest that Kubernetes stores, 1.5 MiB, stay below [`MAX_RESPONSE_BYTES`].
+const PAGE: usize = 40;
 /// Far above the 1 MiB that a Secret may hold.
 const MAX_RESPONSE_BYTES: usize = 64 << 20;

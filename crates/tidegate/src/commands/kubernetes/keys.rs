@@ -2,6 +2,7 @@
 //!
 //! Only the keys in these Secrets are ever changed. The Secret `NAME-applied-keys` has a record of each.
 
+pub(crate) mod plan;
 mod settings;
 mod stored;
 
@@ -12,23 +13,25 @@ use std::process::ExitCode;
 use anyhow::Context;
 use clap::{Args, ValueHint};
 use http::Method;
-use tidegate_admin::api::IssuedKey;
 use tidegate_admin::api::requests::NewKey;
-use tidegate_runtime::api_key::ApiKey;
+use tidegate_admin::api::{IssuedKey, KeyList, KeyView, NodeStatus};
+use tidegate_config::chart;
+use tidegate_proto::FeatureLevel;
 
 use self::settings::{KeySpec, Settings};
 use self::stored::{KeyRecord, ManagedKey};
 use super::Cluster;
-use super::api::{ApiServer, CALL, Content};
+use super::api::{ApiServer, CALL, Content, Secret};
 use super::lineage::Lineage;
-use crate::admin_client::{AdminClient, ControlPlane, Reason, is_unavailable};
+use super::rotation::{self, Rotation, key_in};
+use crate::admin_client::{AdminClient, ControlPlane, Reason, encode, is_unavailable};
 use crate::output::Output;
 
 /// `tidegate kubernetes keys`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 The JSON file maps key names to bodies of `POST /admin/v1/keys`: `organisation`, `workspace`, `policy`. A key whose Secret exists is
-updated. To replace a key, revoke it and delete its Secret.
+updated. A change of its `rotation` gives it a new secret, and the old one works for `overlapSeconds` more.
 
 Example:
   echo '{\"search\": {\"workspace\": \"search\"}}' > keys.json
@@ -102,6 +105,7 @@ impl KeyPass<'_> {
         let mut declared: BTreeMap<String, Option<KeySpec>> =
             serde_json::from_str(&text).with_context(|| format!("{} is not a file of keys", file.display()))?;
         let cluster = Lineage::of(self.control)?;
+        let source = stores_declarations(self.control)?.then(|| chart::source(&self.cluster.name));
         let record_name = format!("{}-applied-keys", self.cluster.name);
         let before = self.server.secret(&record_name)?;
         let recorded = before.as_ref().and_then(|secret| secret.content.get("keys")).map_or("{}", String::as_str);
@@ -113,9 +117,9 @@ impl KeyPass<'_> {
         let mut failure = None;
         for (name, record) in records.iter_mut().filter(|(_, record)| !self.only_repairs || record.is_of_another(&cluster)) {
             let reason = self.reason.or(format!("tidegate kubernetes keys: {name}"));
-            let mut key = ManagedKey { control: self.control, name, reason, record, changes: Vec::new() };
+            let mut key = ManagedKey { control: self.control, name, reason, record, source: source.as_deref(), changes: Vec::new() };
             let warning = key.revoke_earlier(&cluster).and_then(|()| match declared.remove(name) {
-                Some(spec) => self.declare(&mut key, spec.unwrap_or_default().into(), &cluster, unstored),
+                Some(spec) => self.declare(&mut key, spec.unwrap_or_default(), &cluster, unstored),
                 None => self.retire(&mut key, &cluster),
             });
             outcome.has_changed_keys |= !key.changes.is_empty();
@@ -139,29 +143,40 @@ impl KeyPass<'_> {
     fn declare(
         &self,
         key: &mut ManagedKey<'_>,
-        settings: Settings,
+        spec: KeySpec,
         cluster: &Lineage,
         unstored: &mut Unstored,
     ) -> anyhow::Result<Option<String>> {
         let name = self.secret_name(key.name);
-        let content = match self.server.secret(&name)? {
-            Some(secret) if !(key.record.pruned && id_in(&secret.content).as_ref() == Some(&key.record.id)) => secret.content,
+        let rotation = spec.rotation();
+        let settings = Settings::from(spec);
+        let secret = match self.server.secret(&name)? {
+            Some(secret) if !(key.record.pruned && id_in(&secret.content).as_ref() == Some(&key.record.id)) => secret,
             before => {
-                let content = unstored.remove(key.name).map_or_else(|| self.create(key, &settings), Ok)?;
-                if let Err(error) = self.server.put(&name, before.as_ref(), &content) {
-                    unstored.insert(key.name.to_owned(), content);
-                    return Err(error);
-                }
+                let content = unstored.remove(key.name).map_or_else(|| self.create(key, &settings, &rotation), Ok)?;
+                let mut before = before.unwrap_or_else(|| Secret::new(&self.cluster.namespace, &name));
+                rotation::forget(&mut before);
+                let secret =
+                    self.server.write(&before, &content).inspect_err(|_| drop(unstored.insert(key.name.to_owned(), content.clone())))?;
                 key.changes.push("created".to_owned());
-                content
+                secret
             }
         };
-        let id = id_in(&content).with_context(|| format!("the Secret `{name}` has no API key: delete it, or add the key's `id` to it"))?;
+        let id = id_in(&secret.content)
+            .with_context(|| format!("the Secret `{name}` has no API key: delete it, or add the key's `id` to it"))?;
         if id != key.record.id {
             key.replace_by(id)?;
         }
         key.resume()?;
-        key.update(key_in(&content).as_ref().map(ApiKey::expose), settings, cluster, self.force)
+        // Before a rotation too: after a restore, the secret that is in use must be the one that gets the overlap.
+        let warning = key.update(&secret.content, settings.clone(), cluster, self.force)?;
+        if !rotation.is_due(&secret.content) || !key.exists()? {
+            return Ok(warning);
+        }
+
+        let content = rotation.run(&key.record.id, secret, self.server, self.control, &key.reason)?;
+        key.changes.push("rotated".to_owned());
+        key.update(&content, settings, cluster, self.force)
     }
 
     fn retire(&self, key: &mut ManagedKey<'_>, cluster: &Lineage) -> anyhow::Result<Option<String>> {
@@ -184,12 +199,21 @@ impl KeyPass<'_> {
         Ok(None)
     }
 
-    fn create(&self, key: &ManagedKey<'_>, settings: &Settings) -> anyhow::Result<Content> {
+    fn create(&self, key: &ManagedKey<'_>, settings: &Settings, rotation: &Rotation) -> anyhow::Result<Content> {
         let (organisation, workspace, policy) = settings.parts();
-        let body =
-            NewKey { name: key.name.to_owned(), organisation, workspace, policy, reason: key.reason.to_owned(), ..NewKey::default() };
+        let body = NewKey {
+            name: key.name.to_owned(),
+            organisation,
+            workspace,
+            policy,
+            declaration: key.declaration(settings, &rotation.name),
+            reason: key.reason.to_owned(),
+            ..NewKey::default()
+        };
         let IssuedKey { id, key, .. } = self.control.send_json(Method::POST, "/keys", &body)?.body;
-        Ok(Content::from([("key".to_owned(), key.context("the response contains no key")?), ("id".to_owned(), id)]))
+        let mut content = Content::from([("key".to_owned(), key.context("the response contains no key")?), ("id".to_owned(), id)]);
+        content.extend(rotation.field());
+        Ok(content)
     }
 
     fn secret_name(&self, key: &str) -> String {
@@ -197,8 +221,21 @@ impl KeyPass<'_> {
     }
 }
 
-fn key_in(secret: &Content) -> Option<ApiKey> {
-    ApiKey::parse(secret.get("key")?.trim()).ok()
+fn stores_declarations(control: &AdminClient) -> anyhow::Result<bool> {
+    Ok(control.get::<NodeStatus>("/status")?.feature_level.current >= Some(FeatureLevel::V8.get()))
+}
+
+/// The keys of the control plane that `is_wanted` selects. It reads them in pages, because a mesh may have 100,000.
+pub(crate) fn list(control: &AdminClient, is_wanted: &dyn Fn(&KeyView) -> bool) -> anyhow::Result<Vec<KeyView>> {
+    let mut wanted = Vec::new();
+    let mut after = String::new();
+    loop {
+        let KeyList { keys, more, .. } = control.get(&format!("/keys?limit=2000&after={}", encode(&after)))?.body;
+        let last = keys.last().filter(|_| more).map(|last| last.key.id.clone());
+        wanted.extend(keys.into_iter().filter(is_wanted));
+        let Some(last) = last else { return Ok(wanted) };
+        after = last;
+    }
 }
 
 fn id_in(secret: &Content) -> Option<String> {

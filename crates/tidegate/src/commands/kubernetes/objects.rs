@@ -57,6 +57,19 @@ pub(super) struct PodStatus {
     pub(super) pod_ip: String,
 }
 
+/// A part of a list. `items` is required, because a response that is no list must not pass for an empty one.
+#[derive(Deserialize)]
+pub(super) struct Page<T> {
+    pub(super) metadata: PageMetadata,
+    pub(super) items: Vec<T>,
+}
+
+#[derive(Deserialize)]
+pub(super) struct PageMetadata {
+    #[serde(default, rename = "continue")]
+    pub(super) next: String,
+}
+
 #[derive(Deserialize)]
 pub(super) struct Failure {
     pub(super) message: String,

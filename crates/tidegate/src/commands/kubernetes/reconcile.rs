@@ -10,21 +10,18 @@ mod secret_env;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::ExitCode;
-use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use clap::{Args, ValueHint};
-use tidegate_admin::operations::{Operations, OpsServer};
 use tidegate_config::Environment;
-use tidegate_runtime::Tasks;
 use tidegate_runtime::ops::{Condition, Readiness};
-use tidegate_runtime::signals::StopSignals;
 
 use super::Cluster;
 use super::api::ApiServer;
 use super::keys::{KeyOutcome, KeyPass, Undeclared, Unstored};
 use super::lineage::Lineage;
+use super::poll::{self, API_TIMEOUT};
 use crate::admin_client::{AdminClient, ControlPlane, Reason, is_unavailable};
 use crate::output::Output;
 use secret_env::SecretEnv;
@@ -56,6 +53,9 @@ pub(crate) struct ReconcileArgs {
     /// JSON with a container's `env` and `envFrom`. Variables that come from Secrets follow the Secrets' current values.
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     env: Option<PathBuf>,
+    /// File with the reason for the audit log, in place of `--reason`. It is read for each change.
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, conflicts_with = "reason")]
+    reason_file: Option<PathBuf>,
     /// Address of the operations port.
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:9090")]
     operations: SocketAddr,
@@ -67,28 +67,18 @@ pub(crate) struct ReconcileArgs {
     plane: ControlPlane,
 }
 
+impl ReconcileArgs {
+    fn reason(&self) -> anyhow::Result<Reason> {
+        let Some(path) = &self.reason_file else { return Ok(self.reason.clone()) };
+        let text = std::fs::read_to_string(path).with_context(|| format!("read {}", path.display()))?;
+        Ok(Reason { reason: Some(text.trim().to_owned()).filter(|text| !text.is_empty()) })
+    }
+}
+
 pub(super) fn run(args: &ReconcileArgs, output: &mut Output) -> anyhow::Result<ExitCode> {
     let readiness = Readiness::new();
     let mut reconciler = Reconciler::new(args, &readiness)?;
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().context("start the runtime")?;
-    let tasks = Tasks::new();
-    let (stop, stopped) = sync_channel(1);
-    runtime.block_on(async {
-        let mut signals = StopSignals::install().context("listen for stop signals")?;
-        let server = OpsServer::bind(args.operations).context("open the operations port")?;
-        server.serve(Operations { readiness, ..Operations::default() }, &tasks);
-        tasks.spawn("stop-signal", async move {
-            signals.next().await;
-            let _ = stop.try_send(());
-        });
-        anyhow::Ok(())
-    })?;
-    loop {
-        reconciler.step(output);
-        if stopped.recv_timeout(POLL) != Err(RecvTimeoutError::Timeout) {
-            return Ok(ExitCode::SUCCESS);
-        }
-    }
+    poll::until_stopped(args.operations, readiness, &mut || reconciler.step(output))
 }
 
 struct Reconciler<'a> {
@@ -235,7 +225,8 @@ impl<'a> Reconciler<'a> {
     }
 
     fn apply_keys(&mut self, control: &AdminClient, force: bool, output: &mut Output) -> anyhow::Result<KeyOutcome> {
-        let ReconcileArgs { keys: Some(path), cluster, reason, prune, .. } = self.args else { return Ok(KeyOutcome::default()) };
+        let ReconcileArgs { keys: Some(path), cluster, prune, .. } = self.args else { return Ok(KeyOutcome::default()) };
+        let reason = &self.args.reason()?;
         let undeclared = if *prune { Undeclared::Revoke } else { Undeclared::Disable };
         KeyPass { cluster, reason, server: &self.server, control, undeclared, force, only_repairs: false }.run(
             path,
@@ -246,7 +237,8 @@ impl<'a> Reconciler<'a> {
 
     /// A rejected configuration must not keep alive the keys that a restore has brought back. Its error is the one to report.
     fn repair_keys(&mut self, control: &AdminClient, output: &mut Output) {
-        let ReconcileArgs { keys: Some(path), cluster, reason, .. } = self.args else { return };
+        let ReconcileArgs { keys: Some(path), cluster, .. } = self.args else { return };
+        let Ok(reason) = &self.args.reason() else { return };
         let pass =
             KeyPass { cluster, reason, server: &self.server, control, undeclared: Undeclared::Disable, force: false, only_repairs: true };
         let _ = pass.run(path, &mut self.unstored, output);
@@ -272,9 +264,5 @@ impl<'a> Reconciler<'a> {
 
 /// The readiness condition that fails while the inputs are invalid. `tidegate kubernetes wait` looks for it.
 pub(super) const REJECTED: &str = "rejected";
-/// Each poll is one request to the API server per Secret.
-const POLL: Duration = Duration::from_secs(3);
 /// A plan makes a control node compile the whole configuration, so rejected inputs are not tried at every poll. Nor are the keys.
 const RETRY: Duration = Duration::from_secs(15);
-/// Well within a pod's grace period.
-const API_TIMEOUT: Duration = Duration::from_secs(10);

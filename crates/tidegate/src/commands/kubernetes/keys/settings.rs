@@ -2,6 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
+use tidegate_admin::api::KeySpec as StoredKey;
+use tidegate_spec::resource::NO_ORGANISATION;
+
+use crate::commands::kubernetes::rotation::Rotation;
 
 /// A key as it is declared.
 #[derive(Debug, Default, Deserialize)]
@@ -11,11 +15,20 @@ pub(super) struct KeySpec {
     pub(super) organisation: Option<String>,
     pub(super) workspace: Option<String>,
     pub(super) policy: Option<Map<String, Value>>,
+    rotation: Option<Value>,
+    #[serde(rename = "overlapSeconds")]
+    overlap_seconds: Option<u64>,
+}
+
+impl KeySpec {
+    pub(super) fn rotation(&self) -> Rotation {
+        Rotation::new(self.rotation.as_ref(), self.overlap_seconds)
+    }
 }
 
 /// By field: `organisation`, `workspace` and `policy.NAME`. Null is the same as absent.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(super) struct Settings(Map<String, Value>);
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Settings(pub(super) Map<String, Value>);
 
 impl From<KeySpec> for Settings {
     fn from(spec: KeySpec) -> Self {
@@ -26,6 +39,17 @@ impl From<KeySpec> for Settings {
 }
 
 impl Settings {
+    /// What the control plane has, in the terms of `declared`.
+    pub(super) fn of_stored(stored: &StoredKey, declared: &Self) -> Self {
+        let has_no_organisation = declared.get("organisation") == NO_ORGANISATION;
+        Self::from(KeySpec {
+            organisation: stored.organisation.clone().or_else(|| has_no_organisation.then(|| NO_ORGANISATION.to_owned())),
+            workspace: stored.workspace.clone(),
+            policy: stored.policy.as_object().cloned(),
+            ..KeySpec::default()
+        })
+    }
+
     /// The organization, the workspace and the policy, as requests to the admin API have them.
     pub(super) fn parts(&self) -> (String, String, Option<Value>) {
         let set = self.0.iter().filter(|(_, value)| !value.is_null());
@@ -43,10 +67,6 @@ impl Settings {
             self.0.insert("organisation".to_owned(), stored.into());
         }
         self
-    }
-
-    pub(super) fn has_no_organisation(&self) -> bool {
-        self.get("organisation") == tidegate_spec::resource::NO_ORGANISATION
     }
 
     /// With null for the fields that only `earlier` has. A restore can bring them back, so they are remembered.

@@ -5,12 +5,14 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tidegate_admin::api::requests::{Edit, OnlyReason, Reinstate, Revoke};
-use tidegate_admin::api::{KeyView, Received, Reinstated, SecretState, Written};
-use tidegate_spec::resource::NO_ORGANISATION;
+use tidegate_admin::api::{Declaration, KeyView, Received, Reinstated, SecretState, Written};
+use tidegate_runtime::api_key::ApiKey;
 
-use super::settings::{KeySpec, Settings};
+use super::settings::Settings;
 use crate::admin_client::{AdminClient, encode, if_found};
+use crate::commands::kubernetes::api::Content;
 use crate::commands::kubernetes::lineage::Lineage;
+use crate::commands::kubernetes::rotation;
 
 /// What was last applied and seen of a key. It outlives the cluster, so a restore undoes no revocation and no edit.
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -63,19 +65,24 @@ pub(super) struct ManagedKey<'a> {
     pub(super) name: &'a str,
     pub(super) reason: String,
     pub(super) record: &'a mut KeyRecord,
+    /// The release, for the key's [`Declaration`]. `None` at a feature level that cannot store one.
+    pub(super) source: Option<&'a str>,
     /// What was done to it.
     pub(super) changes: Vec<String>,
 }
 
 impl ManagedKey<'_> {
-    /// `text` is the Secret's value, unless that is an imported key. With `force`, operators' edits are overwritten. Returns a warning.
+    /// With `force`, operators' edits are overwritten. Returns a warning.
     pub(super) fn update(
         &mut self,
-        text: Option<&str>,
+        secret: &Content,
         declared: Settings,
         cluster: &Lineage,
         force: bool,
     ) -> anyhow::Result<Option<String>> {
+        // An imported key has another form.
+        let text = rotation::key_in(secret);
+        let text = text.as_ref().map(ApiKey::expose);
         let declared = declared.after(&self.record.applied);
         let mut stored = self.read()?;
         let is_first = self.record.cluster.is_none();
@@ -96,11 +103,7 @@ impl ManagedKey<'_> {
             return Ok(Some(if is_lost { ROTATED } else { "was revoked: delete its Secret to get a new key" }.to_owned()));
         };
         let declared = declared.or_organisation(stored.organisation.as_deref());
-        let present = Settings::from(KeySpec {
-            organisation: stored.organisation.or_else(|| declared.has_no_organisation().then(|| NO_ORGANISATION.to_owned())),
-            workspace: stored.workspace,
-            policy: stored.policy.as_object().cloned(),
-        });
+        let present = Settings::of_stored(&stored, &declared);
         let (newest, disabled, expires_at) = match is_behind {
             true => (&self.record.seen, self.record.disabled || stored.disabled, self.record.expires_at),
             false => (&present, stored.disabled, stored.expires_at),
@@ -109,6 +112,7 @@ impl ManagedKey<'_> {
         let mut changed = wanted.differences(&present);
         changed.extend((disabled != stored.disabled).then_some("disabled"));
         changed.extend((expires_at != stored.expires_at).then_some("expires_at"));
+        let declaration = self.declaration(&declared, rotation::applied(secret));
 
         if !changed.is_empty() {
             let (organisation, workspace, policy) = wanted.parts();
@@ -119,13 +123,17 @@ impl ManagedKey<'_> {
                 policy,
                 disabled: Some(disabled),
                 expires_at: Some(expires_at.unwrap_or(0)),
-                declaration: None,
+                declaration,
                 expected_revision: Some(revision),
                 reason: self.reason.to_owned(),
             };
             self.send::<Written>(Method::PATCH, "", &edit)?;
             self.changes.push(format!("changed {}", changed.join(", ")));
             revision = self.read()?.map_or(revision, |key| key.revision);
+        } else if let Some(declaration) = declaration
+            && !self.is_stored(&declaration, stored.declaration.as_ref())
+        {
+            revision = self.declare(declaration)?;
         }
         let edited = wanted.differences(&declared).join(", ");
         let issued_at = stored.secrets.last().map_or(0, |secret| secret.created_at).max(self.record.issued_at);
@@ -136,6 +144,23 @@ impl ManagedKey<'_> {
             (true, Some(_)) => Some(ROTATED.to_owned()),
             (true, None) => None,
         })
+    }
+
+    pub(super) fn declaration(&self, declared: &Settings, rotation: &str) -> Option<Declaration> {
+        Some(Declaration { source: self.source?.to_owned(), rotation: rotation.to_owned(), settings: declared.0.clone(), suspended: false })
+    }
+
+    /// The control plane may round numbers, so settings that were sent before count as stored.
+    fn is_stored(&self, wanted: &Declaration, stored: Option<&Declaration>) -> bool {
+        let Some(stored) = stored else { return false };
+        let has_settings = stored.settings == wanted.settings || self.record.applied.0 == wanted.settings;
+        has_settings && stored.source == wanted.source && stored.rotation == wanted.rotation && !stored.suspended
+    }
+
+    /// Returns the key's new revision.
+    fn declare(&self, declaration: Declaration) -> anyhow::Result<u64> {
+        let edit = Edit { declaration: Some(declaration), reason: self.reason.clone(), ..Edit::default() };
+        Ok(self.send::<Written>(Method::PATCH, "", &edit)?.revision)
     }
 
     fn reinstate(&mut self, text: &str, declared: &Settings) -> anyhow::Result<()> {
@@ -166,6 +191,9 @@ impl ManagedKey<'_> {
         if is_enabled {
             self.send::<Value>(Method::POST, "/disable", &OnlyReason { reason: self.reason.to_owned() })?;
             self.changes.push("disabled, as it is no longer declared".to_owned());
+            if let Some(declaration) = self.read()?.and_then(|stored| stored.key.declaration) {
+                self.declare(Declaration { suspended: true, ..declaration })?;
+            }
         }
         let is_behind = self.record.cluster.as_ref().is_some_and(|recorded| !cluster.has(self.record.revision, recorded));
         // After a restore, it may be the earlier suspension that has disabled it.
@@ -242,4 +270,4 @@ impl ManagedKey<'_> {
     }
 }
 
-const ROTATED: &str = "was rotated: put the new value into its Secret";
+const ROTATED: &str = "was rotated: change its `rotation`, or put the new value into its Secret";

@@ -8,7 +8,7 @@ use anyhow::bail;
 use serde_json::Value;
 use tidegate_admin::api::{ChangeAction, ChangeResponse};
 use tidegate_admin::words::list;
-use tidegate_config::{Environment, resources};
+use tidegate_config::{Environment, chart, resources};
 
 use super::ReconcileArgs;
 use crate::admin_client::AdminClient;
@@ -48,12 +48,12 @@ impl Source<'_> {
         };
         let (file, report) = resources::load(path, self.environment, tidegate_edge::check);
         let Some(mut file) = file else { bail!("the configuration is invalid\n{}", report.render(false).trim_end()) };
-        let request = ChangeRequest {
+        let mut request = ChangeRequest {
             prune: self.args.prune,
-            reason: self.args.reason.or("tidegate kubernetes reconcile"),
+            reason: self.args.reason()?.or("tidegate kubernetes reconcile"),
             force_conflicts: self.args.force_conflicts,
             manager: self.args.manager.clone(),
-            source: format!("Helm values of {}", self.args.cluster.name),
+            source: chart::source(&self.args.cluster.name),
             ..ChangeRequest::of(&mut file)
         };
         let plan = request.plan(control)?;
@@ -62,7 +62,7 @@ impl Source<'_> {
 
         let cluster = Lineage::of(control)?;
         let upserts = request.content();
-        let digest_for = |id: &str| blake3::hash(format!("{} {} {upserts}", Value::from(id), request.prune).as_bytes()).to_string();
+        let digest_for = |id: &str| blake3::hash(format!("{} {} {upserts}", Value::from(id), self.args.prune).as_bytes()).to_string();
         let known_revision = record.as_ref().and_then(|record| applied_at(&record.content, &digest_for, &cluster, plan.revision()));
         let save = |revision: String| {
             let Lineage { cluster_id: id, cluster_uid: uid, .. } = cluster.clone();
@@ -93,6 +93,10 @@ impl Source<'_> {
         // Not a failure: the upgrade that runs this may also replace the edges, and so remove the cause.
         apply::rejections::warn(&plan.rejecting_edges, output);
         Needs::of_file(&file).warn(control, output);
+        // The reason is that of the values, which have not changed.
+        if known_revision.is_some() && plan.rotates_a_secret() {
+            request.reason = format!("a Secret has changed; {}", request.reason);
+        }
         let mut revision = plan.revision();
         if !plan.is_empty() {
             revision = request.apply(control)?.revision();

@@ -1,0 +1,113 @@
+//! Gives a declared API key a new secret, so that a crash at any step loses nothing.
+//!
+//! The new value goes into the Secret first, under `next`. Then the control plane gets it, and only then does it become `key`. So pods never read a
+//! value that does not work yet, and the control plane never has one that no Secret has.
+
+use anyhow::Context;
+use http::Method;
+use serde_json::Value;
+use tidegate_admin::api::requests::Rotate;
+use tidegate_admin::api::{ResourceView, RotatedKey};
+use tidegate_runtime::Clock;
+use tidegate_runtime::api_key::{ApiKey, KeyEnv, RANDOM_BYTES};
+
+use super::api::{ApiServer, Content, Secret};
+use crate::admin_client::{AdminClient, encode, if_found};
+
+/// The declared `rotation` of a key, and how long a secret outlives its replacement.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Rotation {
+    /// Any text. Only a change of it has a meaning.
+    pub(crate) name: String,
+    overlap_seconds: Option<u64>,
+}
+
+/// A secret that is saved, and that pods do not use yet.
+pub(super) struct StagedKey {
+    secret: Secret,
+    pub(super) text: ApiKey,
+}
+
+impl Rotation {
+    /// `declared` is a text or a number.
+    pub(super) fn new(declared: Option<&Value>, overlap_seconds: Option<u64>) -> Self {
+        let name = match declared {
+            None | Some(Value::Null) => String::new(),
+            Some(Value::String(text)) => text.clone(),
+            Some(other) => other.to_string(),
+        };
+        Self { name, overlap_seconds }
+    }
+
+    /// Whether the Secret was made for another rotation, or has one that is unfinished.
+    pub(super) fn is_due(&self, content: &Content) -> bool {
+        applied(content) != self.name || content.contains_key(NEXT)
+    }
+
+    /// Replaces the secret of the key `id`, and returns the Secret's new content.
+    pub(super) fn run(&self, id: &str, secret: Secret, server: &ApiServer, control: &AdminClient, reason: &str) -> anyhow::Result<Content> {
+        let staged = StagedKey::of(id, secret, server)?;
+        let body = Rotate {
+            key: Some(staged.text.expose().into()),
+            overlap_seconds: self.overlap_seconds,
+            expires_at: max_key_lifetime(control)?.map(|seconds| Clock::start().unix_seconds().saturating_add(seconds)),
+            reason: reason.to_owned(),
+            ..Rotate::default()
+        };
+        control.send_json::<RotatedKey>(Method::POST, &format!("/keys/{}/rotate", encode(id)), &body)?;
+        staged.promote(self, server)
+    }
+
+    /// What a Secret has of it.
+    pub(super) fn field(&self) -> Option<(String, String)> {
+        (!self.name.is_empty()).then(|| (ROTATION.to_owned(), self.name.clone()))
+    }
+}
+
+impl StagedKey {
+    /// That of an earlier attempt, or a new one.
+    pub(super) fn of(id: &str, secret: Secret, server: &ApiServer) -> anyhow::Result<Self> {
+        let earlier = secret.content.get(NEXT).and_then(|text| ApiKey::parse(text).ok());
+        if let Some(text) = earlier.filter(|text| text.public_id() == id) {
+            return Ok(Self { secret, text });
+        }
+        let mut random = [0; RANDOM_BYTES];
+        getrandom::fill(&mut random).context("get randomness from the operating system")?;
+        let text = ApiKey::of_public_id(KeyEnv::Live, id, &random).with_context(|| format!("`{id}` cannot be part of an API key"))?;
+        let secret = server.write(&secret, &Content::from([(NEXT.to_owned(), text.expose().to_owned())]))?;
+        Ok(Self { secret, text })
+    }
+
+    /// Hands it to the pods, once the control plane has it.
+    pub(super) fn promote(mut self, rotation: &Rotation, server: &ApiServer) -> anyhow::Result<Content> {
+        forget(&mut self.secret);
+        let mut content = Content::from_iter(rotation.field());
+        content.insert("key".to_owned(), self.text.expose().to_owned());
+        content.insert("id".to_owned(), self.text.public_id().to_owned());
+        Ok(server.write(&self.secret, &content)?.content)
+    }
+}
+
+/// The rotation that a Secret's key was made for.
+pub(super) fn applied(content: &Content) -> &str {
+    content.get(ROTATION).map_or("", String::as_str)
+}
+
+/// The next write of the Secret removes what it has of rotations.
+pub(super) fn forget(secret: &mut Secret) {
+    secret.forget(NEXT);
+    secret.forget(ROTATION);
+}
+
+pub(super) fn key_in(content: &Content) -> Option<ApiKey> {
+    ApiKey::parse(content.get("key")?.trim()).ok()
+}
+
+/// In seconds. Where there is one, a rotation is how a declared key gets a new life.
+fn max_key_lifetime(control: &AdminClient) -> anyhow::Result<Option<u64>> {
+    let Some(defaults) = if_found(control.get::<ResourceView>("/resources/defaults/mesh"))? else { return Ok(None) };
+    Ok(tidegate_spec::replicated::max_key_lifetime(defaults.spec.to_string().as_bytes()).map(|lifetime| lifetime.as_secs()))
+}
+
+const NEXT: &str = "next";
+const ROTATION: &str = "rotation";
