@@ -188,7 +188,10 @@ impl ProviderInfo {
 
     /// Whether its file says that it does not have this service tier. A name that no file has may be a new tier of a vendor that has some.
     pub fn lacks_tier(&self, tier: &str) -> bool {
-        let Some(own) = self.tiers().filter(|_| nonstandard_tier(tier).is_some()) else { return false };
+        if nonstandard_tier(tier).is_none() {
+            return false;
+        }
+        let Some(own) = self.tiers() else { return false };
         let has = |tiers: &Tiers| tiers.names.iter().any(|name| name == tier);
         let is_known = || Vendor::all().iter().filter_map(|vendor| vendor.tiers.as_ref()).any(has);
         let is_corrected = || self.corrections.provider.accepts.iter().any(|field| field == "service_tier");

@@ -76,7 +76,7 @@ pub(super) async fn put(admin: Admin, Write(context, body): Write<NewOverride>) 
 
 /// The models that a drain leaves without a provider in some region.
 fn left_without_provider(admin: &Admin, value: &Override, edges: &Connected) -> Vec<String> {
-    let Some(target) = value.target.as_ref().filter(|_| value.action() == OverrideAction::Drain) else { return Vec::new() };
+    let (OverrideAction::Drain, Some(target)) = (value.action(), &value.target) else { return Vec::new() };
     let state = admin.parts.published.load();
     let discovered = admin.discovered().resources(&state);
     let regions = if value.region.is_empty() && !edges.regions.is_empty() { edges.regions.iter().collect() } else { vec![&value.region] };

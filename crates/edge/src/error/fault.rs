@@ -138,7 +138,7 @@ impl Fault {
         headers.insert(HeaderName::from_static("x-should-retry"), HeaderValue::from_static(helps));
         // Codex would sleep until the budget's reset, and a proxy may have removed the headers by which it is recognized.
         let hides_wait = api == Api::Responses && status == StatusCode::PAYMENT_REQUIRED;
-        if let Some(wait) = self.shown_wait().filter(|_| !hides_wait) {
+        if !hides_wait && let Some(wait) = self.shown_wait() {
             let millis = u64::try_from(wait.as_millis()).unwrap_or(u64::MAX);
             headers.insert(RETRY_AFTER, HeaderValue::from(millis.div_ceil(1000)));
             headers.insert(HeaderName::from_static("retry-after-ms"), HeaderValue::from(millis));

@@ -53,7 +53,9 @@ impl Reach {
     /// Takes the present checks of this region and of the `others`.
     pub(crate) fn update(&mut self, checks: Vec<HostCheck>, others: &[&RegionReach], now: u64) {
         self.joint_errors.hear(others);
-        self.hosts.values_mut().for_each(|host| host.check = None);
+        for host in self.hosts.values_mut() {
+            host.check = None;
+        }
         for check in checks {
             let host = self.hosts.entry(check.provider.clone()).or_default();
             if !check.is_reached() {
@@ -62,10 +64,15 @@ impl Reach {
             host.vendor.get_or_insert_with(|| (check.vendor.clone(), failing_together(&check.provider)));
             host.check = Some(check);
         }
-        self.hosts.values_mut().for_each(|host| host.failures.retain(|second, _| second + REMEMBERED > now));
-        self.hosts.values_mut().for_each(|host| host.find_witness(others));
+
+        for host in self.hosts.values_mut() {
+            host.failures.retain(|second, _| second + REMEMBERED > now);
+            host.find_witness(others);
+        }
         let diagnoses: Vec<_> = self.hosts.values().map(|host| self.diagnose(host, others)).collect();
-        self.hosts.values_mut().zip(diagnoses).for_each(|(host, diagnosis)| host.record(diagnosis, now));
+        for (host, diagnosis) in self.hosts.values_mut().zip(diagnoses) {
+            host.record(diagnosis, now);
+        }
         self.hosts.retain(|_, host| host.check.is_some() || !host.periods.is_empty() || !host.failures.is_empty());
     }
 

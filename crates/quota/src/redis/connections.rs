@@ -133,7 +133,10 @@ impl Lines {
 
     /// An open connection to a cluster, and how long to wait for its shards. As in [`Lines::eviction`], nothing is retried.
     pub(super) fn to_cluster(&self) -> Option<(Connection, Duration)> {
-        Some((self.lines[0].current().filter(|_| self.is_cluster)?.connection, self.connect_timeout))
+        if !self.is_cluster {
+            return None;
+        }
+        Some((self.lines[0].current()?.connection, self.connect_timeout))
     }
 
     /// Replaces dead connections and checks which server responds. True from when the server has changed until [`Lines::replayed`] is

@@ -39,8 +39,7 @@ pub(super) async fn exchange(worker: &Worker, ask: &Arc<AttemptInput>, prepared:
     let rate = rate_limits(&*head.fields, target.provider.info.rate_limits, now)
         .map(|limits| RateHint { remaining_ratio: limits.remaining_ratio, reset: limits.reset });
     if !head.status.is_success() {
-        let names_model = ask.policy.vendor_name(target).filter(|name| name.at(target).is_some());
-        return Err(Box::pin(read_failure(head, body, &ask.call, target, now, rate, names_model)).await);
+        return Err(Box::pin(read_failure(head, body, ask, target, now, rate)).await);
     }
     if !ask.call.stream() {
         return read_whole(shared, ask, body, prepared, rate).await;
@@ -170,22 +169,23 @@ async fn read_whole(
     Ok(Found { response: UpstreamResponse::Complete(Box::new((completion, details, room))), at })
 }
 
-/// If the client `names_model` for the provider, a model that is not found says nothing about the endpoint.
+/// If the client has named the model for the provider, a model that is not found says nothing about the endpoint.
 async fn read_failure(
     head: ResponseHead,
     body: ResponseBody,
-    call: &Call,
+    ask: &AttemptInput,
     target: &Target,
     now: u64,
     rate: Option<RateHint>,
-    names_model: Option<&VendorName>,
 ) -> Box<AttemptFailure> {
     let bytes = read_up_to(body, ERROR_BYTES).await;
     let mut failure = classify(head.status.as_u16(), &*head.fields, &bytes, now).meant_by(&target.provider.info);
-    if failure.kind == FailureKind::NotFound && !call.may_name_objects() {
+    if failure.kind == FailureKind::NotFound && !ask.call.may_name_objects() {
         failure = failure.without_objects();
     }
-    if let Some(VendorName { name, model, .. }) = names_model.filter(|_| failure.kind == FailureKind::ModelNotFound) {
+    if failure.kind == FailureKind::ModelNotFound
+        && let Some(VendorName { name, model, .. }) = ask.policy.vendor_name(target).filter(|name| name.at(target).is_some())
+    {
         let message = format!("The provider has no model `{name}`. Did you mean `{model}`? It says: {}", failure.message);
         failure = Failure { status: Some(400), ..seen(FailureKind::InvalidRequest, message) };
     }
