@@ -87,16 +87,18 @@ pub(crate) async fn start(
     adaptation: Adaptation,
 ) -> Result<Exchange, Box<AttemptFailure>> {
     let size = generation.context.state.target(attempt.endpoint).quirks.max_embedding_batch;
-    // Any list may have to be split after a rejection.
-    let whole_list = || matches!(&ask.call, Call::Embeddings(call) if call.count() > 1).then(|| vec![ask.call.clone()]);
-    Ok(match size.and_then(|size| ask.call.batches(size)).or_else(whole_list) {
-        None => prepare(generation, ask, attempt, adaptation).await?.start(&generation.worker, ask),
-        Some(calls) => {
-            let batches = prepare_batches(generation, ask, calls, attempt, adaptation).await?;
-            let worker = Arc::clone(&generation.worker);
-            Exchange::new(Arc::clone(&generation.context), attempt, Box::pin(async move { embed(&worker, batches, adaptation).await }))
+    let batches = if let Some(calls) = size.and_then(|size| ask.call.batches(size)) {
+        prepare_batches(generation, ask, calls, attempt, adaptation).await?
+    } else {
+        let prepared = prepare(generation, ask, attempt, adaptation).await?;
+        // Any list may have to be split after a rejection.
+        if !matches!(&ask.call, Call::Embeddings(call) if call.count() > 1) {
+            return Ok(prepared.start(&generation.worker, ask));
         }
-    })
+        vec![(Arc::clone(ask), prepared)]
+    };
+    let worker = Arc::clone(&generation.worker);
+    Ok(Exchange::new(Arc::clone(&generation.context), attempt, Box::pin(async move { embed(&worker, batches, adaptation).await })))
 }
 
 async fn prepare_batches(
