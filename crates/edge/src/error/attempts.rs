@@ -312,9 +312,6 @@ impl Tried {
 }
 
 /// Five-hundreds and silence: waiting may help.
-/// By then, a load balancer has moved the client to another region.
-const BALANCER_WAIT: Duration = Duration::from_secs(10);
-
 fn is_outage(end: AttemptEnd) -> bool {
     matches!(
         end,
@@ -333,5 +330,23 @@ fn broken_type(failure: &Failure) -> ErrorType {
 const OUTAGE_WAIT: Duration = Duration::from_secs(5);
 /// The same when this edge is short of connections, or its queue for a server is full.
 const SHORTAGE_WAIT: Duration = Duration::from_secs(1);
+/// The same when the region is cut off. By then, a load balancer has moved the client to another one.
+const BALANCER_WAIT: Duration = Duration::from_secs(10);
 /// SDKs take a shorter `Retry-After` for none.
 const LEAST_WAIT: Duration = Duration::from_millis(100);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_region_that_is_cut_off_asks_clients_to_wait_for_their_balancer() {
+        for (is_region_cut_off, expected) in [(true, Some(Duration::from_secs(10))), (false, None)] {
+            let failure = Failure::seen(FailureKind::Server, "no connection");
+            let tried = Tried { end: AttemptEnd::Connect, model: None, provider: "a".into(), is_of_author: false, failure, param: None };
+            let fault = FailedAttempts { tried: vec![tried], is_region_cut_off, ..FailedAttempts::new() }.fault(false);
+            assert_eq!(fault.status, 503);
+            assert_eq!(fault.retry_after, expected);
+        }
+    }
+}
