@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::record::{Configured, Doubt, SETTLED_AFTER, StateTimes};
 use tidegate_proto::v1::{self, EdgeDoubts, HealthReport};
-use tidegate_routing::{EndpointId, ObservedState, Status, Timestamp};
+use tidegate_routing::{EndpointId, ObservedState, StateReason, Status, Timestamp};
 
 use super::configured::ConfiguredFleet;
 use super::endpoint::Age;
@@ -55,8 +55,12 @@ impl Fleet {
             {
                 status = Status { state: ObservedState::Down, reason: *reason, ..status };
             }
-            if std::mem::replace(&mut state.status, status).is_out() && !status.is_out() {
+            let before = std::mem::replace(&mut state.status, status);
+            if before.is_out() && !status.is_out() {
                 self.domains.get(id).into_iter().chain([&id.0]).for_each(|scope| self.breakers.close(*scope));
+                if before.reason == Some(StateReason::NotResponding) {
+                    self.failure_rates.forget(id.0);
+                }
             }
         }
     }

@@ -81,8 +81,13 @@ impl Health {
             (true, _) => Some(Cause::Down),
             _ => status.is_down_elsewhere.then_some(Cause::DownElsewhere),
         };
-        if let Some(cell) = self.cell(endpoint).filter(|_| status.is_out()) {
-            cell.with(|state| state.was_down = true);
+        if let Some(cell) = self.cell(endpoint) {
+            if status.is_out() {
+                cell.with(|state| state.was_down = true);
+            } else if breakers.is_hanging(now) {
+                // A model's only endpoint gets no canaries, so nothing else ends its hang.
+                cell.with(|state| state.has_recovered = true);
+            }
         }
         if breakers.endpoint.set_down(cause, status.is_probed, now) {
             breakers.both().iter().for_each(|one| one.close(now));

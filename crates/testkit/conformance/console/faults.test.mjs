@@ -9,7 +9,7 @@ import { setTimeout as pause } from "node:timers/promises";
 import { BINARY, freePorts, responds, Sandbox, tidegate, waitFor } from "./processes.mjs";
 
 const NAMED_WITHIN_MS = 15_000;
-/** A provider is degraded until its failure rate has faded, which takes over 2 minutes after a hang. */
+/** A provider is degraded until its failure rate has faded, which takes over 2 minutes after errors. */
 const GREEN_WITHIN_MS = 300_000;
 const sandbox = new Sandbox();
 const processes = {};
@@ -212,3 +212,16 @@ for (const [name, [cause, begin, end]] of Object.entries(FAULTS).filter(([name])
     if (process.env.TIDEGATE_WHOLE) assert.ok(namedMs <= NAMED_WITHIN_MS, `${first} s`);
   });
 }
+
+test("the Overview counts the requests that wait for a model's only provider", { skip: !chosen.test("requests wait") }, async (context) => {
+  await (hasHadFault ? waitForLastingGreen() : waitFor("it is green", isGreen));
+  await script("hang");
+  try {
+    await waitFor("it counts them", async () => (await verdict()).some(({ text }) => /^\d+ requests wait for Brightwater/.test(text)));
+  } finally {
+    await script();
+  }
+  const ended = Date.now();
+  await waitFor("it is green again", isGreen, GREEN_WITHIN_MS);
+  context.diagnostic(`green ${((Date.now() - ended) / 1000).toFixed(1)} s after the end`);
+});

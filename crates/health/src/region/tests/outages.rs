@@ -154,3 +154,20 @@ fn a_slow_minute_is_uptime_with_a_reason() {
     let count = shares.iter().flat_map(|share| &share.counts).find(|one| one.endpoint == EndpointId::of("busy").0).unwrap();
     assert_eq!((count.up_seconds, count.down_seconds, count.down_reason()), (59, 0, StateReason::Slow));
 }
+
+#[test]
+fn the_end_of_a_hang_resets_the_regions_failure_rate_and_that_of_errors_does_not() {
+    use tidegate_routing::{StateReason, Status, Tally};
+    let busy = EndpointId::of("busy");
+    for (reason, stays_degraded) in [(StateReason::NotResponding, false), (StateReason::Errors, true)] {
+        let mut fleet = fleet();
+        fleet.failure_rates.add(DOMAIN, busy.0, "edge-0", Tally { attempts: 50, loss: 200, final_loss: 200 });
+        step(&mut fleet, &AgreedHealth::default(), 0);
+        assert!(fleet.failure_rates.is_degraded(DOMAIN, busy.0));
+
+        // The record has no such outage, so it ends with the next step.
+        fleet.endpoints.entry(busy).or_default().status = Status { state: ObservedState::Down, reason: Some(reason), ..Status::default() };
+        step(&mut fleet, &AgreedHealth::default(), 1_000);
+        assert_eq!(fleet.failure_rates.is_degraded(DOMAIN, busy.0), stays_degraded, "{reason:?}");
+    }
+}

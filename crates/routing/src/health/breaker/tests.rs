@@ -284,6 +284,24 @@ fn a_wait_with_keep_alive_events_counts_in_full_only_after_half_a_minute() {
 }
 
 #[test]
+fn the_end_of_a_hang_resets_the_failure_rate_without_canaries_and_that_of_errors_does_not() {
+    for (reason, stays_degraded) in [(StateReason::NotResponding, false), (StateReason::Errors, true)] {
+        let world = usual();
+        let mut rates = crate::FailureRates::default();
+        let mut is_degraded = || {
+            rates.judge(&world.snapshot, &world.health, &[], world.now);
+            world.health.is_failing(world.index("a/0"), world.now)
+        };
+        world.health.add_loss(world.index("a/0"), 200, world.now);
+        world.health.confirm_loss(world.index("a/0"), 200);
+        assert!(is_degraded());
+        world.set_down("a/0", reason);
+        world.set_up("a/0");
+        assert_eq!(is_degraded(), stays_degraded, "{reason:?}");
+    }
+}
+
+#[test]
 fn outside_an_outage_an_attempt_waits_for_the_timeout_of_its_request_or_its_model() {
     let needs = |effort, buffered| Needs { effort, buffered, ..Needs::default() };
     for (needs, configured, seconds) in [
