@@ -1,6 +1,7 @@
 //! The part of the shipped catalog that a configuration uses, as entries of `models` and `endpoints`.
 
 mod expand;
+mod inherit;
 mod patches;
 mod supplied;
 #[cfg(test)]
@@ -10,12 +11,14 @@ use std::collections::{BTreeMap, HashSet};
 use std::path::Path;
 
 pub use expand::{Catalog, parse, validate};
+pub(crate) use inherit::inherit_shipped;
 use serde_json::{Map, Value, json};
 pub use supplied::{Supplied, endpoint_name};
 use tidegate_catalog::{Account, Deployment, Listing, Listings, openrouter_slug, redirected, reviewed};
 pub use tidegate_catalog::{author_of, is_repriced, moving_name};
 use tidegate_runtime::text_file;
 
+use crate::document::Node;
 use crate::file::File;
 
 /// The day of the prices in this binary's catalog, such as `2027-01-08`.
@@ -57,14 +60,19 @@ pub struct Selection {
 
 impl Selection {
     /// The endpoints of the providers with these slugs, and their models. `all_models` adds the models that none of them serves.
-    pub fn of(file: &File, providers: &[&str], changes: Option<&Listings>, all_models: bool) -> Selection {
+    pub fn of(file: &File, own_endpoints: &[Node], providers: &[&str], changes: Option<&Listings>, all_models: bool) -> Selection {
         let changed = changes.map(|changes| Listings::shipped().with(changes));
         let listings = changed.as_ref().unwrap_or(Listings::shipped());
         let reviewed: HashSet<&str> = reviewed().map(|(_, model)| model).collect();
         let own_names = file.models.0.iter().flat_map(|(slug, model)| model.aliases.iter().chain([slug]));
-        let taken: HashSet<String> = own_names.clone().map(|name| short_name(name)).collect();
-        // Only a reviewed model may join a model of the file, or make its short name ambiguous.
-        let is_free = |model: &str| reviewed.contains(model) || !taken.contains(&short_name(model));
+        let servers = file.providers.0.iter().filter_map(|(_, provider)| provider.server.as_ref());
+        let discovered = servers.flat_map(|server| &server.models).map(|(_, slug)| slug);
+        let served_here: HashSet<&str> = models_of(own_endpoints).chain(discovered.clone().map(String::as_str)).collect();
+        let is_amended = |slug: &&str| !served_here.contains(slug) && listings.lines.iter().any(|line| line.model == *slug);
+        let amended: HashSet<&str> = file.models.0.iter().map(|(slug, _)| slug.as_str()).filter(is_amended).collect();
+        let taken: HashSet<String> = own_names.clone().filter(|name| !amended.contains(name.as_str())).map(|name| short_name(name)).collect();
+        // Only a reviewed model may join a model that the file serves itself, or make its short name ambiguous.
+        let is_free = |model: &str| reviewed.contains(model) || amended.contains(model) || !taken.contains(&short_name(model));
 
         let mut served: Vec<(Option<&Listing>, Value)> = Vec::new();
         let mut patches = patches::Patches::default();
@@ -85,8 +93,6 @@ impl Selection {
         for (listing, endpoint) in &served {
             offers.entry(model_of(endpoint)).or_default().push(*listing);
         }
-        let servers = file.providers.0.iter().filter_map(|(_, provider)| provider.server.as_ref());
-        let discovered = servers.flat_map(|server| &server.models).map(|(_, slug)| slug);
         let in_file: HashSet<&str> = own_names.chain(discovered).map(String::as_str).collect();
         let is_alias = |name: &&str| !in_file.contains(name) && !listings.lines.iter().any(|line| line.model == *name);
         let model = |(slug, offers): (&str, Vec<_>)| {
@@ -152,6 +158,11 @@ fn model_entry(slug: &str, offers: &[Option<&Listing>], listings: &Listings) -> 
         entry[key] = day.as_str().into();
     }
     Some(entry)
+}
+
+/// The slugs that the entries of a file's `endpoints` serve.
+fn models_of(endpoints: &[Node]) -> impl Iterator<Item = &str> {
+    endpoints.iter().filter_map(|endpoint| endpoint.get("model")?.text())
 }
 
 pub fn model_of(endpoint: &Value) -> &str {

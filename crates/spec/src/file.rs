@@ -66,7 +66,7 @@ pub struct File {
     /// The backups of `tidegate serve`. Changes require a restart. Default: daily, in the data directory.
     pub backups: Option<BackupsConfig>,
     /// Adds the catalog that ships with this version: models, endpoints and list prices of the providers in this file, and of the well-known ones
-    /// whose key variable is set. Entries of this file win over built-in ones of the same name.
+    /// whose key variable is set. An entry of `models` is merged with the catalog's, and one of `endpoints` replaces it.
     pub catalog: Option<CatalogChoice>,
     /// Newer prices and models for the catalog, as `tidegate catalog update` writes them.
     pub catalog_file: Option<PathBuf>,

@@ -7,6 +7,7 @@ use secrecy::SecretString;
 use tidegate_proto::v1::Override;
 use tidegate_routing::Settings;
 
+use crate::catalog::inherit_shipped;
 use crate::document::{Node, Place};
 use crate::file::{CatalogChoice, File};
 use crate::process::console::Binding;
@@ -14,7 +15,7 @@ use crate::resource::{
     Defaults, EndpointConfig, GuardrailConfig, IssuerConfig, KeyConfig, ModelConfig, OrganisationConfig, PoolConfig, PresetConfig,
     ProviderConfig, ServiceConfig, WorkspaceConfig,
 };
-use crate::validator::{Names, Validator};
+use crate::validator::{Names, Sealed, Validator};
 
 /// What a reload replaces.
 #[derive(Debug, Clone, Default)]
@@ -113,7 +114,7 @@ impl Validator<'_> {
         let mut providers = self.providers(&file.providers, root.get("providers"));
         let services = take_services(&mut providers);
         let mut models = self.models(&file.models, root.get("models"));
-        let shipped = (file.catalog == Some(CatalogChoice::Shipped)).then(|| self.shipped(file, &mut providers, &mut models, root));
+        let shipped = (file.catalog == Some(CatalogChoice::Shipped)).then(|| self.shipped(file, &endpoints, &mut providers, &mut models, root));
         self.models_of_services(&providers, &mut models, root);
         let webhooks = services.iter().filter(|service| service.kind.receives_alerts());
         let names = Names {
@@ -129,6 +130,8 @@ impl Validator<'_> {
             let own: HashSet<&str> = endpoints.iter().map(|endpoint| endpoint.name.as_str()).collect();
             shipped.retain(|endpoint| !own.contains(endpoint.name.as_str()));
             endpoints.extend(shipped);
+        } else if !matches!(self.sealed, Sealed::Nowhere) {
+            inherit_shipped(&mut models, &providers, &endpoints, root.get("models"));
         }
         settle_prices(&mut providers, &mut endpoints);
         self.endpoints_of_services(&providers, &mut endpoints, root);

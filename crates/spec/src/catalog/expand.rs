@@ -2,8 +2,9 @@
 
 use tidegate_wire_core::ProviderCatalog;
 
-use super::{Selection, providers_by_environment, read_changes};
-use crate::document::{self, Environment, Place, Reading, Report, Severity};
+use super::inherit::inherit;
+use super::{Selection, models_of, providers_by_environment, read_changes};
+use crate::document::{self, Environment, Node, Place, Reading, Report, Severity};
 use crate::file::File;
 use crate::mesh::names_of;
 use crate::resource::provider::credential::well_known;
@@ -48,6 +49,7 @@ impl Validator<'_> {
     pub(crate) fn shipped(
         &mut self,
         file: &File,
+        own_endpoints: &[Node],
         providers: &mut Vec<ProviderConfig>,
         models: &mut Vec<ModelConfig>,
         root: Place<'_>,
@@ -72,7 +74,7 @@ impl Validator<'_> {
             changes
         });
         let slugs: Vec<&str> = providers.iter().map(|provider| provider.info.slug.as_str()).collect();
-        let selection = Selection::of(file, &slugs, changes.as_ref(), self.secrets == Secrets::Optional);
+        let selection = Selection::of(file, own_endpoints, &slugs, changes.as_ref(), self.secrets == Secrets::Optional);
         for (model, provider, served) in &selection.redirected {
             let message = format!("`{provider}` has retired `{model}`, and serves and bills `{served}` under that name");
             self.warning(
@@ -115,9 +117,13 @@ impl Validator<'_> {
         }
         let own = models.len();
         for model in catalog.models {
-            if !models[..own].iter().any(|own| own.slug == model.slug) {
+            let Some(own) = models[..own].iter_mut().find(|own| own.slug == model.slug) else {
                 models.push(model);
-            }
+                continue;
+            };
+            let has_own_endpoint = models_of(own_endpoints).any(|slug| slug == model.slug);
+            let written = root.get("models").get(&model.slug);
+            inherit(own, model, has_own_endpoint, written);
         }
         catalog.endpoints
     }

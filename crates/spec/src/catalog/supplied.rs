@@ -30,7 +30,8 @@ impl Supplied {
         if file.catalog.is_some() {
             let changes = file.catalog_file.as_deref().and_then(|path| read_changes(path).ok()?);
             let providers: Vec<&str> = file.providers.0.iter().map(|(slug, _)| slug.as_str()).collect();
-            supplied.add_selection(Selection::of(file, &providers, changes.as_ref(), false), tree);
+            let own = tree.get("endpoints").map(Node::items).unwrap_or_default();
+            supplied.add_selection(Selection::of(file, own, &providers, changes.as_ref(), false), tree);
         }
         supplied
     }

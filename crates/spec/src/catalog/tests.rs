@@ -1,3 +1,4 @@
+use tidegate_proto::Kind;
 use tidegate_wire_core::ProviderCatalog;
 
 use super::*;
@@ -23,7 +24,7 @@ fn endpoint<'a>(mesh: &'a MeshConfig, name: &str) -> &'a EndpointConfig {
 #[test]
 fn every_listing_obeys_the_rules_and_has_a_short_name_of_its_own() {
     let listings = Listings::shipped();
-    let mut all = Selection::of(&File::default(), &[], None, true);
+    let mut all = Selection::of(&File::default(), &[], &[], None, true);
     assert!(listings.lines.iter().all(|line| all.models.contains_key(&line.model)));
     assert_eq!(all.models.keys().map(|slug| short_name(slug)).collect::<HashSet<_>>().len(), all.models.len());
     for (number, line) in listings.lines.iter().enumerate() {
@@ -154,6 +155,47 @@ fn openrouters_slug_is_an_alias_unless_the_file_uses_it() {
     assert!(aliases("models: {a/b: {aliases: [qwen/qwen3-coder]}}").is_empty());
     let mesh = mesh("", &["OPENROUTER_API_KEY"]);
     assert_eq!(endpoint(&mesh, "mistralai/mistral-medium-3.5@openrouter").upstream_model, "mistralai/mistral-medium-3-5");
+}
+
+#[test]
+fn an_entry_of_models_inherits_what_it_leaves_out_in_a_file_and_in_a_mesh() {
+    use tidegate_proto::v1::{Resource, ResourceId};
+
+    use crate::replicated::{CompileOptions, compile_resources};
+
+    let stored = |slug: &str, entry: Value| {
+        let own =
+            [(Kind::Provider, "openai", json!({ "credentials": ["none"], "prices_updated": "2027-01-01" })), (Kind::Model, slug, entry)];
+        let supplied = Supplied::of_resources(own.clone()).entries;
+        let all = own.into_iter().map(|(kind, name, spec)| (kind, name.to_owned(), spec)).chain(supplied);
+        let resources: Vec<Resource> = all
+            .map(|(kind, name, spec)| Resource {
+                id: Some(ResourceId { kind: kind.to_string(), name }),
+                body: spec.to_string().into(),
+                revision: 0,
+            })
+            .collect();
+        let options = CompileOptions { revision: 1, region: None, open: None, pepper: None, edge: None };
+        compile_resources(resources.iter(), options, |_| Ok(())).unwrap()
+    };
+    let in_file = |slug: &str, entry: Value| mesh(&format!("models: {}", json!({ slug: entry })), &["OPENAI_API_KEY"]);
+    let plain = mesh("", &["OPENAI_API_KEY"]);
+    let model = |mesh: &MeshConfig, slug: &str| mesh.models.iter().find(|model| model.slug == slug).unwrap().clone();
+    let endpoints = |mesh: &MeshConfig, slug: &str| mesh.endpoints.iter().filter(|endpoint| endpoint.model == slug).count();
+    let unreviewed = plain.endpoints.iter().map(|one| &*one.model).find(|slug| reviewed().all(|(_, other)| other != *slug)).unwrap();
+
+    for configured in [&stored as &dyn Fn(&str, Value) -> MeshConfig, &in_file] {
+        for slug in ["openai/text-embedding-3-small", "openai/gpt-5", unreviewed] {
+            let mesh = configured(slug, json!({ "aliases": ["company/one"], "description": "Ours" }));
+            let listed = model(&plain, slug);
+            let merged = model(&mesh, slug);
+            assert_eq!(merged.output_modalities, listed.output_modalities, "{slug}");
+            assert_eq!(merged.name, listed.name, "{slug}");
+            assert_eq!(merged.retires, listed.retires, "{slug}");
+            assert_eq!(merged.description, "Ours", "its own fields win");
+            assert_eq!(endpoints(&mesh, slug), endpoints(&plain, slug), "{slug} keeps its endpoints");
+        }
+    }
 }
 
 #[test]

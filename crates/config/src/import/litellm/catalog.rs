@@ -98,7 +98,7 @@ fn load(vendor: &str, region: Option<&str>) -> Vec<Offer> {
     }
     let provider = ProviderConfig { region: region.map(str::to_owned), global_profiles: vendor == BEDROCK, ..ProviderConfig::default() };
     let file = File { providers: Named(vec![(vendor.to_owned(), provider)]), ..File::default() };
-    let Selection { models, endpoints, .. } = Selection::of(&file, &[vendor], None, false);
+    let Selection { models, endpoints, .. } = Selection::of(&file, &[], &[vendor], None, false);
     let standard = endpoints.into_iter().filter(|endpoint| endpoint["tier"].as_str().is_none_or(|tier| tier == "default"));
     let offers = standard.map(|mut endpoint| {
         let output_modalities = models.get(model_of(&endpoint)).map_or(Value::Null, |model| model["output_modalities"].clone());

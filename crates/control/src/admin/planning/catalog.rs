@@ -104,7 +104,12 @@ impl Planner<'_> {
         let is_own = |(id, body): &(Id, Bytes)| {
             !self.is_from_catalog(id) && alone.entries.get(id).is_none_or(|entry| entry["name"] != parse(body)["name"])
         };
-        given.extend(self.all(Kind::Model).into_iter().filter(is_own));
+        let models: BTreeMap<Id, Bytes> = self.all(Kind::Model).into_iter().filter(is_own).collect();
+        let serves_own = |(id, body): &(Id, Bytes)| {
+            !self.is_from_catalog(id) && reference(&parse(body), Kind::Model).is_some_and(|model| models.contains_key(&model))
+        };
+        given.extend(self.all(Kind::Endpoint).into_iter().filter(serves_own));
+        given.extend(models);
         if given.len() == providers { alone } else { expand(&given) }
     }
 
