@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use tidegate_capacity::{Flow, Priority};
 use tidegate_ledger::Rate;
-use tidegate_routing::{AttemptPlan, ModelIndex, Preferences};
+use tidegate_routing::{AttemptPlan, CredentialIndex, ModelIndex, Preferences};
 use tidegate_runtime::client_address::ClientAddress;
 use tidegate_runtime::telemetry::TraceContext;
 use tidegate_wire::{Api, BedrockGuardrail, InPath, PaidOptions};
@@ -54,6 +54,8 @@ pub(crate) struct RequestContext {
     pub(crate) unpriced_name: Option<Box<VendorName>>,
     /// Replaces the endpoint's prices for a pass-through call.
     pub(crate) route_price: Option<RoutePrice>,
+    /// Whether its records may have the fields of feature level 8. Set when its generation begins.
+    pub(crate) has_level_8: bool,
 }
 
 /// What a pass-through route costs.
@@ -67,6 +69,11 @@ impl RequestContext {
     /// The name for which the prices of `target` are only a guess.
     pub(crate) fn unpriced_at(&self, target: &Target) -> Option<&VendorName> {
         self.unpriced_name.as_deref().filter(|name| name.applies_to(target))
+    }
+
+    /// What the record of a response of this credential names. A response that the vendor does not bill names none.
+    pub(crate) fn recorded_credential(&self, credential: CredentialIndex, is_billed: bool) -> Option<&Arc<str>> {
+        (self.has_level_8 && is_billed).then(|| self.state.credential_id(credential))
     }
 
     /// Of a request that has no body for the gateway to read.
@@ -92,6 +99,7 @@ impl RequestContext {
             retention: Retention::OnThisEdge,
             unpriced_name: None,
             route_price: None,
+            has_level_8: false,
         }
     }
 

@@ -27,6 +27,8 @@ pub struct Beginning<'a> {
     pub http_referer: &'a str,
     pub api: &'a str,
     pub tags: &'a str,
+    pub requested: &'a str,
+    pub month: &'a str,
     pub end_user_budgets: &'a [BudgetMark],
 }
 
@@ -105,6 +107,8 @@ pub fn begun(beginning: &Beginning<'_>, out: &mut Vec<u8>) {
         text(out, 12, beginning.api);
         text(out, 13, beginning.tags);
         marks(out, 14, beginning.end_user_budgets);
+        text(out, 15, beginning.requested);
+        text(out, 16, beginning.month);
     });
 }
 
@@ -182,6 +186,9 @@ pub fn ended(record: &Record<'_>, reservation: &[u8], attempt_reservation: &[u8]
             remarks_of(out, remarks);
         }
         marks(out, 51, record.end_user_budgets);
+        some_text(out, 52, addend.credential.map(AsRef::as_ref));
+        text(out, 53, addend.requested);
+        text(out, 54, addend.month);
     });
 }
 

@@ -102,6 +102,12 @@ pub struct Generation {
     pub workspace: Option<Arc<str>>,
     /// Cost tags, in the form of [`crate::tags`].
     pub tags: String,
+    /// See [`Facets::credential`](crate::Facets::credential).
+    pub credential: Arc<str>,
+    /// See [`Facets::requested`](crate::Facets::requested).
+    pub requested: String,
+    /// See [`Facets::month`](crate::Facets::month).
+    pub month: String,
     /// Error type that the client got; empty if there was no error.
     pub error_type: Cow<'static, str>,
     /// Whether the record was restored after a crash, from what the journal had noted while the response was delivered.

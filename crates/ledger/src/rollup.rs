@@ -56,11 +56,11 @@ pub struct Facets {
     pub tags: Arc<str>,
     /// An [`ItemName`]. Only the separate totals of line items have one.
     pub item: Arc<str>,
-    /// The provider's credential that served.
+    /// The credential that served, as `PROVIDER/NAME`. Only what the vendor has served has one, so its rows compare with an invoice.
     pub credential: Arc<str>,
-    /// The name of the model that the client asked for, if it differs from `model`.
+    /// The name or class that the client asked for. Empty if it has asked for the model itself.
     pub requested: Arc<str>,
-    /// The month of the statement, as `2026-11`, if it differs from the month in UTC. Only an edge knows a request's exact time.
+    /// The month of the statement, if the installation has a time zone. Only an edge knows a request's exact time.
     pub month: Arc<str>,
 }
 
@@ -156,6 +156,8 @@ impl Facets {
     pub fn of<'a>(one: impl Into<Addend<'a>>) -> Self {
         let one = one.into();
         let optional = |name: Option<&Arc<str>>| name.cloned().unwrap_or_default();
+        // An empty default is not allocated.
+        let text = |text: &str| if text.is_empty() { Arc::default() } else { text.into() };
         Self {
             model: Arc::clone(one.model),
             provider: Arc::clone(one.provider),
@@ -166,11 +168,11 @@ impl Facets {
             app: one.app.into(),
             region: Arc::clone(one.region),
             user: Arc::default(),
-            tags: if one.tags.is_empty() { Arc::default() } else { one.tags.into() },
+            tags: text(one.tags),
             item: Arc::default(),
-            credential: Arc::default(),
-            requested: Arc::default(),
-            month: Arc::default(),
+            credential: optional(one.credential),
+            requested: text(one.requested),
+            month: text(one.month),
         }
     }
 
@@ -246,7 +248,7 @@ impl Facet {
     pub const COUNT: usize = Facet::Month as usize + 1;
 
     /// Every name that reports can be grouped by.
-    pub const ALL: [Facet; 10] = [
+    pub const ALL: [Facet; 13] = [
         Facet::Model,
         Facet::Provider,
         Facet::Endpoint,
@@ -257,6 +259,9 @@ impl Facet {
         Facet::Region,
         Facet::User,
         Facet::Tags,
+        Facet::Credential,
+        Facet::Requested,
+        Facet::Month,
     ];
 
     /// The name in commands and responses.
@@ -277,6 +282,11 @@ impl Facet {
             Facet::Requested => "requested",
             Facet::Month => "month",
         }
+    }
+
+    /// Whether the separate totals of end users have it.
+    pub fn is_kept_for_end_users(self) -> bool {
+        matches!(self, Facet::User | Facet::Key | Facet::Organisation | Facet::Workspace | Facet::Region | Facet::Month)
     }
 
     /// The variant with this name.

@@ -59,6 +59,9 @@ pub fn record() -> Generation {
         error_type: "timeout".into(),
         recovered: true,
         tags: "team=search".to_owned(),
+        credential: "openai/main".into(),
+        requested: "company/fast".to_owned(),
+        month: "2026-11 Europe/Berlin".to_owned(),
         attempts: vec![AttemptRecord {
             number: 2,
             provider_name: "A".into(),

@@ -199,6 +199,9 @@ impl From<&Generation> for v1::GenerationRecord {
             attempt_reservation: Default::default(),
             api: record.api.to_string(),
             tags: record.tags.clone(),
+            credential: record.credential.to_string(),
+            requested: record.requested.clone(),
+            month: record.month.clone(),
             end_user_budgets: record.end_user_budgets.iter().map(Into::into).collect(),
             client_address: match record.client_address {
                 Some(IpAddr::V4(address)) => address.octets().to_vec().into(),
@@ -272,6 +275,9 @@ impl TryFrom<v1::GenerationRecord> for Generation {
             workspace: shared(record.workspace),
             error_type: record.error_type.into(),
             tags: record.tags,
+            credential: record.credential.into(),
+            requested: record.requested,
+            month: record.month,
             recovered: record.recovered,
             attempts: record.attempts.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
         })

@@ -491,6 +491,10 @@ pub(crate) enum UsageFacet {
     Tags,
     /// End user, where edges have `ledger.end_users`.
     User,
+    /// Credential of the provider. Its rows have only what the vendor has served.
+    Credential,
+    /// Name or class that was asked for; empty for the model itself.
+    Requested,
 }
 
 /// Length of a row's period.

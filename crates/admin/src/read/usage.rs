@@ -57,7 +57,8 @@ pub enum UsageScope {
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default)]
 struct UsageParameters {
-    /// A comma-separated list of `model` (the default), `provider`, `endpoint`, `key`, `person`, `organisation`, `workspace`, `app`, `region`, `tags` and `user`.
+    /// A comma-separated list of `model` (the default), `provider`, `endpoint`, `key`, `person`, `organisation`, `workspace`, `app`, `region`, `tags`, `user`,
+    /// `credential`, `requested` (the name or class that was asked for) and `month` (that of the statement, with its time zone).
     by: String,
     /// `hour`, `day` (the default) or `all`.
     period: String,
@@ -133,8 +134,7 @@ impl TryFrom<UsageParameters> for UsageQuery {
         };
         let paging = UsagePaging::parse(&parameters.limit, &parameters.cursor)?;
         let query = UsageQuery { by, by_person, period, filter, scope, paging };
-        let is_detail = |facet: &Facet| matches!(facet, Facet::Model | Facet::Provider | Facet::Endpoint | Facet::App | Facet::Tags);
-        if query.is_of_end_users() && (period == UsagePeriod::Hour || query.by.iter().any(is_detail)) {
+        if query.is_of_end_users() && (period == UsagePeriod::Hour || !query.by.iter().all(|facet| facet.is_kept_for_end_users())) {
             return Err("totals of end users are per day, and by `user`, `key`, `organisation`, `workspace` and `region` only".to_owned());
         }
         Ok(query)

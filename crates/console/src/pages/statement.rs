@@ -65,14 +65,16 @@ struct Dimension {
 const CREDITS_SHOWN: usize = 10;
 
 /// People are found by their keys.
-pub(crate) const FACETS: [Choice<Facet>; 9] = [
+pub(crate) const FACETS: [Choice<Facet>; 11] = [
     choice("organisation", "Organization", Facet::Organisation),
     choice("workspace", "Workspace", Facet::Workspace),
     choice("person", "Person", Facet::Key),
     choice("key", "Key", Facet::Key),
     choice("user", "End user", Facet::User),
     choice("model", "Model", Facet::Model),
+    choice("requested", "Requested name", Facet::Requested),
     choice("provider", "Provider", Facet::Provider),
+    choice("credential", "Credential", Facet::Credential),
     choice("app", "App", Facet::App),
     choice("region", "Region", Facet::Region),
 ];
@@ -234,8 +236,8 @@ fn dimensions(cx: &Context<'_>) -> Result<Vec<Dimension>> {
         return Err(AdminError::bad_request("Choose up to three different dimensions."));
     }
     let all: Vec<Dimension> = names.iter().map(dimension).collect::<Result<_>>()?;
-    let has = |facets: &[Facet]| all.iter().any(|dimension| facets.contains(&dimension.facet));
-    if has(&[Facet::User]) && has(&[Facet::Model, Facet::Provider, Facet::App, Facet::Tags]) {
+    let facets = || all.iter().map(|dimension| dimension.facet);
+    if facets().any(|facet| facet == Facet::User) && !facets().all(Facet::is_kept_for_end_users) {
         return Err(AdminError::bad_request(
             "Totals of end users are kept only by organization, workspace, key and region. Choose among these.",
         ));

@@ -53,9 +53,11 @@ struct Row {
 }
 
 /// `None` is by day. People are found by their keys.
-pub(crate) const BY: [Choice<Option<Facet>>; 10] = [
+pub(crate) const BY: [Choice<Option<Facet>>; 12] = [
     choice("model", "Model", Some(Facet::Model)),
+    choice("requested", "Requested name", Some(Facet::Requested)),
     choice("provider", "Provider", Some(Facet::Provider)),
+    choice("credential", "Credential", Some(Facet::Credential)),
     choice("organisation", "Organization", Some(Facet::Organisation)),
     choice("workspace", "Workspace", Some(Facet::Workspace)),
     choice("person", "Person", Some(Facet::Key)),

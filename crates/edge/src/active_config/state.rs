@@ -82,6 +82,8 @@ pub(crate) struct RoutingState {
     pub(crate) pools: Vec<Arc<ActivePool>>,
     targets: Vec<Arc<Target>>,
     credentials: Vec<Credential>,
+    /// `PROVIDER/NAME` of each.
+    credential_ids: Vec<Arc<str>>,
     models: Vec<ModelFacts>,
     origins: HashMap<String, Arc<Origin>>,
     presets: HashMap<String, PresetConfig>,
@@ -219,6 +221,10 @@ impl RoutingState {
 
     pub(crate) fn credential_name(&self, credential: CredentialIndex) -> &Arc<str> {
         &self.credentials[credential.get()].name
+    }
+
+    pub(crate) fn credential_id(&self, credential: CredentialIndex) -> &Arc<str> {
+        &self.credential_ids[credential.get()]
     }
 
     /// What the crate `health` works on.

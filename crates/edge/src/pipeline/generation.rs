@@ -16,6 +16,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use smallvec::SmallVec;
+use tidegate_proto::FeatureLevel;
 use tidegate_routing::{Decision, Plan, Timestamp};
 use tidegate_wire::{Facts, Stamp, Task, prefetch};
 
@@ -115,11 +116,13 @@ impl Admission {
 impl Generation {
     pub(crate) fn begin(
         worker: Arc<Worker>,
-        context: RequestContext,
+        mut context: RequestContext,
         plan: Option<Box<Plan>>,
         times: Times,
         admission: Admission,
     ) -> Box<Self> {
+        let shared = &worker.shared;
+        context.has_level_8 = shared.config.control.is_none() || shared.link.cluster_level.get() >= Some(FeatureLevel::V8);
         let context = Arc::new(context);
         let reservation = admission.held.to_remember().map(Box::new);
         let end_user_budgets = admission.held.end_user_budgets(&worker.shared.spend.ledger, None, context.arrived.created_ms).into();

@@ -224,6 +224,7 @@ impl ModelRequest<'_> {
             retention,
             unpriced_name: self.policy.vendor_names.iter().find(|name| name.is_unpriced()).cloned().map(Box::new),
             route_price: None,
+            has_level_8: false,
             live: Live::default(),
             state: self.state,
             principal: self.principal,

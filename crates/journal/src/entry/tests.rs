@@ -131,6 +131,8 @@ fn a_beginning_that_is_written_straight_is_what_was_begun() {
             http_referer: "r",
             api: "chat",
             tags: "a=b",
+            requested: "company/fast",
+            month: "2026-11 UTC",
             end_user_budgets: &[BudgetMark { name: "n".into(), day: 7 }],
         };
         let mut bytes = Vec::new();
@@ -149,6 +151,8 @@ fn a_beginning_that_is_written_straight_is_what_was_begun() {
             http_referer: "r".to_owned(),
             api: "chat".to_owned(),
             tags: "a=b".to_owned(),
+            requested: "company/fast".to_owned(),
+            month: "2026-11 UTC".to_owned(),
             end_user_budgets: vec![v1::BudgetMark { name: "n".to_owned(), day: 7 }],
         };
         let read = v1::JournalEntry::decode(bytes.as_slice()).unwrap().entry;

@@ -91,6 +91,8 @@ struct Own<'a> {
     tags: BTreeMap<&'a str, &'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     client_address: Option<IpAddr>,
+    #[serde(skip_serializing_if = "str::is_empty")]
+    requested: &'a str,
 }
 
 /// A line item. `rate` is in USD per single unit.
@@ -179,6 +181,7 @@ impl<'a> From<&'a Generation> for Data<'a> {
                 cost_mismatch: itemization.cost_mismatch,
                 tags: generation.tags(),
                 client_address: generation.client_address,
+                requested: &generation.requested,
             },
         }
     }

@@ -68,6 +68,10 @@ pub struct Line<'a> {
     tags: BTreeMap<&'a str, &'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     client_address: Option<IpAddr>,
+    #[serde(skip_serializing_if = "str::is_empty")]
+    requested: &'a str,
+    #[serde(skip_serializing_if = "str::is_empty")]
+    credential: &'a str,
 }
 
 #[derive(Debug, Serialize)]
@@ -149,6 +153,8 @@ impl<'a> From<&'a Generation> for Line<'a> {
             cost_mismatch: record.itemization.cost_mismatch,
             tags: record.tags(),
             client_address: record.client_address,
+            requested: &record.requested,
+            credential: &record.credential,
         }
     }
 }

@@ -57,6 +57,9 @@ pub(crate) fn generation() -> Generation {
         error_type: "".into(),
         recovered: false,
         tags: String::new(),
+        credential: Arc::default(),
+        requested: String::new(),
+        month: String::new(),
         attempts: vec![AttemptRecord {
             number: 1,
             provider_name: "OpenAI".into(),

@@ -28,6 +28,12 @@ pub struct Addend<'a> {
     pub app: &'a str,
     /// Cost tags.
     pub tags: &'a str,
+    /// See [`Facets::credential`](super::Facets::credential).
+    pub credential: Option<&'a Arc<str>>,
+    /// See [`Facets::requested`](super::Facets::requested).
+    pub requested: &'a str,
+    /// See [`Facets::month`](super::Facets::month).
+    pub month: &'a str,
     /// Region of the edge.
     pub region: &'a Arc<str>,
     /// How it ended.
@@ -83,6 +89,9 @@ impl<'a> From<&'a Generation> for Addend<'a> {
             workspace: record.workspace.as_ref(),
             app: record.app(),
             tags: &record.tags,
+            credential: Some(&record.credential).filter(|credential| !credential.is_empty()),
+            requested: &record.requested,
+            month: &record.month,
             error_type: &record.error_type,
             region: &record.region,
             ending: record.ending,

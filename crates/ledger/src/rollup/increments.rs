@@ -11,7 +11,7 @@ use std::sync::Arc;
 use foldhash::quality::RandomState;
 
 use super::items::Items;
-use super::{BudgetMark, Facets, OTHER, Period, Row, UsageTotals};
+use super::{BudgetMark, Facet, Facets, OTHER, Period, Row, UsageTotals};
 use crate::generation::Generation;
 use crate::tags;
 
@@ -54,7 +54,8 @@ impl Increments {
         let day = Period::day_of(record.created_ms);
         if let (Some(users), Some(user)) = (&mut self.users, record.external_user.as_deref().filter(|user| !user.is_empty())) {
             let user = if !BudgetMark::is_name(user) && users.admits(&record.key, user, day) { user } else { OTHER };
-            let facets = Facets { user: user.into(), region: Arc::clone(&facets.region), ..facets.owner() };
+            let facets =
+                Facets { user: user.into(), region: Arc::clone(&facets.region), month: Arc::clone(&facets.month), ..facets.owner() };
             self.rows.entry((day, facets)).or_default().0 += totals;
         }
         for mark in &record.end_user_budgets {
@@ -72,12 +73,13 @@ impl Increments {
         self.rows.entry((Period::hour_of(at_ms), facets)).or_default().0 += totals;
     }
 
-    /// The line items, as daily rows without endpoint and application.
+    /// The line items, as daily rows without endpoint, application, credential and requested name.
     pub fn line_items(&self) -> Vec<Row> {
         let mut all: HashMap<(Period, Facets), UsageTotals, RandomState> = HashMap::default();
         for ((hour, facets), (_, items)) in &self.rows {
+            let kept = facets.only(&OF_ITEMS);
             for (name, totals) in items.totals() {
-                let facets = Facets { item: name.to_string().into(), endpoint: Arc::default(), app: Arc::default(), ..facets.clone() };
+                let facets = Facets { item: name.to_string().into(), ..kept.clone() };
                 *all.entry((hour.day(), facets)).or_default() += totals;
             }
         }
@@ -138,6 +140,8 @@ impl DistinctNames {
     }
 }
 
+const OF_ITEMS: [Facet; 8] =
+    [Facet::Organisation, Facet::Workspace, Facet::Key, Facet::Region, Facet::Model, Facet::Provider, Facet::Tags, Facet::Month];
 const APPS_PER_KEY: usize = 1_000;
 /// Combinations of request tags.
 const TAGS_PER_KEY: usize = 1_000;

@@ -1,6 +1,6 @@
 //! The usage of an edge that is on its way into its totals.
 //!
-//! On a busy edge, the same key uses the same endpoint again and again, and a row of totals is found by eight names. Here a record is found by the
+//! On a busy edge, the same key uses the same endpoint again and again, and a row of totals is found by many names. Here a record is found by the
 //! addresses of its names. The names themselves are compared only when the totals are read, or when the table is full.
 
 use std::hash::BuildHasher;
@@ -40,10 +40,10 @@ struct Fresh {
 /// What a sum is grouped by.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 struct TotalsKey {
-    /// Addresses of endpoint, key, model, provider, region, organisation and workspace.
-    names: [usize; 7],
+    /// Addresses of endpoint, key, model, provider, region, organisation, workspace and credential.
+    names: [usize; 8],
     hour: u32,
-    /// Length of the application's name and of the tags. They have no stable address; most requests have neither.
+    /// Length of the [`Fresh::texts`]. They have no stable address; most requests have none.
     texts: u32,
 }
 
@@ -86,7 +86,7 @@ impl RecentTotals {
         let over = TotalsKey::of(&one);
         let totals = UsageTotals::of(one);
         let same =
-            |fresh: &Fresh| fresh.over == over && (over.texts == 0 || (&*fresh.facets.app, &*fresh.facets.tags) == (one.app, one.tags));
+            |fresh: &Fresh| fresh.over == over && (over.texts == 0 || fresh.texts() == [one.app, one.tags, one.requested, one.month]);
         match self.rows.entry(self.hasher.hash_one(over), same, |fresh| self.hasher.hash_one(fresh.over)) {
             Entry::Occupied(mut entry) => entry.get_mut().totals += totals,
             Entry::Vacant(entry) => {
@@ -96,14 +96,19 @@ impl RecentTotals {
     }
 
     fn put(&mut self, more: Fresh) {
-        let same =
-            |fresh: &Fresh| fresh.over == more.over && (&fresh.facets.app, &fresh.facets.tags) == (&more.facets.app, &more.facets.tags);
+        let same = |fresh: &Fresh| fresh.over == more.over && fresh.texts() == more.texts();
         match self.rows.entry(self.hasher.hash_one(more.over), same, |fresh| self.hasher.hash_one(fresh.over)) {
             Entry::Occupied(mut entry) => entry.get_mut().totals += more.totals,
             Entry::Vacant(entry) => {
                 entry.insert(more);
             }
         }
+    }
+}
+
+impl Fresh {
+    fn texts(&self) -> [&str; 4] {
+        [&self.facets.app, &self.facets.tags, &self.facets.requested, &self.facets.month]
     }
 }
 
@@ -120,9 +125,10 @@ impl TotalsKey {
                 name(one.region),
                 optional(one.organisation),
                 optional(one.workspace),
+                optional(one.credential),
             ],
             hour: Period::hour_of(one.created_ms).number(),
-            texts: u32::try_from(one.app.len() + one.tags.len()).unwrap_or(u32::MAX),
+            texts: u32::try_from(one.app.len() + one.tags.len() + one.requested.len() + one.month.len()).unwrap_or(u32::MAX),
         }
     }
 }

@@ -2776,6 +2776,10 @@ pub struct Begun {
     pub tags: ::prost::alloc::string::String,
     #[prost(message, repeated, tag = "14")]
     pub end_user_budgets: ::prost::alloc::vec::Vec<BudgetMark>,
+    #[prost(string, tag = "15")]
+    pub requested: ::prost::alloc::string::String,
+    #[prost(string, tag = "16")]
+    pub month: ::prost::alloc::string::String,
 }
 /// An attempt of an open request reserved something of limits that apply to it alone: of its provider, or of its model.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2813,6 +2817,11 @@ pub struct Delivered {
     pub upstream_cost: ::core::option::Option<Amount>,
     #[prost(bool, tag = "10")]
     pub own_key: bool,
+    /// As in `GenerationRecord`.
+    #[prost(string, tag = "11")]
+    pub credential: ::prost::alloc::string::String,
+    #[prost(string, tag = "12")]
+    pub requested: ::prost::alloc::string::String,
 }
 /// One accounted model call.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -2933,6 +2942,13 @@ pub struct GenerationRecord {
     pub error_message: ::prost::alloc::string::String,
     #[prost(message, repeated, tag = "51")]
     pub end_user_budgets: ::prost::alloc::vec::Vec<BudgetMark>,
+    /// As in `tidegate_ledger::Facets`.
+    #[prost(string, tag = "52")]
+    pub credential: ::prost::alloc::string::String,
+    #[prost(string, tag = "53")]
+    pub requested: ::prost::alloc::string::String,
+    #[prost(string, tag = "54")]
+    pub month: ::prost::alloc::string::String,
 }
 /// See `tidegate_ledger::BudgetMark`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

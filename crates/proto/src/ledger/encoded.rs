@@ -290,7 +290,7 @@ mod tests {
             assert_eq!(by_bytes, by_values);
         }
 
-        let all = [&Facet::ALL[..], &[Facet::Item, Facet::Credential, Facet::Requested, Facet::Month]].concat();
+        let all = [&Facet::ALL[..], &[Facet::Item]].concat();
         let mut facets = Facets::default();
         all.iter().for_each(|facet| *facets.get_mut(*facet) = facet.as_str().into());
         let row = v1::RollupRow::from(&Row { period: Period::Day(3), facets, totals });

@@ -62,6 +62,10 @@ impl RoutingState {
         let client_headers = super::provider::client_headers(&config.providers);
         let servers = providers.clone().into_iter().filter(|(_, provider)| provider.server.is_some()).collect();
         let issuers = Issuers::of(&config.issuers, previous.and_then(|previous| previous.issuers.as_ref()));
+        let mut credential_ids = Vec::new();
+        for provider in &config.providers {
+            credential_ids.extend(provider.credentials.iter().map(|credential| format!("{}/{}", provider.info.slug, credential.name).into()));
+        }
         let state = Self {
             experiments: Vec::new(),
             pools: Vec::new(),
@@ -80,6 +84,7 @@ impl RoutingState {
             next_prices_at,
             targets,
             credentials,
+            credential_ids,
             models,
             origins,
             presets,

@@ -19,10 +19,9 @@ use tokio::task::JoinSet;
 use crate::active_config::auth::Principal;
 use crate::active_config::state::RoutingState;
 use crate::config::QuotaConfig;
-use crate::context::{Live, RequestContext, Retention};
+use crate::context::{RequestContext, RequestedNames};
 use crate::error::EdgeError;
 use crate::forecast::Forecast;
-use crate::hints::Hints;
 use crate::pipeline;
 use crate::pipeline::admit::Permit;
 use crate::pipeline::attempt_input::AttemptInput;
@@ -175,6 +174,7 @@ async fn request(
         account: &account,
         call: &call,
         models: &[model],
+        names: &RequestedNames::default(),
         prompt_tokens: needs.prompt_tokens,
         max_output: call.max_output(),
         id: request_id(&arrived.id),
@@ -184,26 +184,11 @@ async fn request(
     let intent = Intent { needs, probe: Some(probe), is_unobserved: true, max_attempts: 1, ..Intent::new(model, deadline, seed) };
     let plan = Plan::new(&state.snapshot, intent).map(Box::new).map_err(|why| no_route(&state, why, Vec::new(), None))?;
     let context = RequestContext {
-        model,
-        requested: None,
         forecast,
-        paid: None,
-        unpriced_name: None,
-        route_price: None,
         streamed: call.stream(),
-        session_id: None,
-        conversation: 0,
-        user: None,
-        preset: None,
         request_bytes: bytes,
         is_internal: true,
-        is_recorded: false,
-        retention: Retention::OnThisEdge,
-        live: Live::default(),
-        state,
-        principal: payer,
-        arrived,
-        hints: Hints::default(),
+        ..RequestContext::plain(&state, &payer, arrived, model)
     };
     let admission = Admission {
         conversation: None,

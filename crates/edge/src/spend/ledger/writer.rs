@@ -471,6 +471,8 @@ fn beginning<T>(opening: &Opening, tell: impl FnOnce(&Beginning<'_>) -> T) -> T 
         http_referer: context.hints.referer.as_deref().unwrap_or_default(),
         api: context.arrived.api.as_str(),
         tags: context.hints.tags.as_deref().unwrap_or_default(),
+        requested: "",
+        month: "",
         end_user_budgets: &opening.end_user_budgets,
     })
 }
@@ -491,6 +493,8 @@ fn begun(opening: &Opening) -> BegunEntry {
         http_referer: beginning.http_referer.to_owned(),
         api: beginning.api.to_owned(),
         tags: beginning.tags.to_owned(),
+        requested: beginning.requested.to_owned(),
+        month: beginning.month.to_owned(),
         end_user_budgets: beginning.end_user_budgets.iter().map(Into::into).collect(),
     })
 }
@@ -534,6 +538,8 @@ fn delivered(open: &Open) -> Option<DeliveredEntry> {
         charged: Some(bill.toll.charged.into()),
         upstream_cost: Some(bill.upstream.into()),
         own_key,
+        credential: opening.context.recorded_credential(seen.credential, true).map(ToString::to_string).unwrap_or_default(),
+        requested: String::new(),
     })
 }
 
