@@ -49,6 +49,7 @@ DECLARED = (
     "catalog",
     "providers",
     "models",
+    "names",
     "endpoints",
     "organisations",
     "workspaces",

@@ -116,6 +116,7 @@ pub(crate) fn of_reading(reading: document::Reading<File>, environment: &Environ
             Kind::Preset => section.entries().iter().for_each(|entry| declared.push(kind, &entry.key, as_written(&entry.node))),
             Kind::Model
             | Kind::Class
+            | Kind::Name
             | Kind::Experiment
             | Kind::Pool
             | Kind::Guardrail

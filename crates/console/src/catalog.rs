@@ -106,6 +106,8 @@ pub struct ModelInfo {
     pub slug: String,
     /// The display name.
     pub name: String,
+    /// The names that an operator has given it.
+    pub names: Vec<String>,
     /// May be empty.
     pub description: String,
     /// The time of its release in Unix seconds; 0 if unknown.

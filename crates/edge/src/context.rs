@@ -1,11 +1,13 @@
 //! The context of a request: values that do not change after its headers are read.
 
 mod live;
+mod requested_names;
 
 use std::sync::Arc;
 
 use tidegate_capacity::{Flow, Priority};
 use tidegate_ledger::Rate;
+use tidegate_quota::ForModel;
 use tidegate_routing::{AttemptPlan, CredentialIndex, ModelIndex, Preferences};
 use tidegate_runtime::client_address::ClientAddress;
 use tidegate_runtime::telemetry::TraceContext;
@@ -17,6 +19,7 @@ use crate::active_config::state::{RoutingState, Target, VendorName, workspace_id
 use crate::forecast::Forecast;
 use crate::hints::Hints;
 pub(crate) use live::{Billed, Live, Placement, Remainder, Seen};
+pub(crate) use requested_names::RequestedNames;
 
 /// Facts of a request that records, logs and headers mention, shared by all that refer to it: the request itself, the journal's thread and what
 /// is remembered of it. A request counts its references to what all requests share only once, here, because every core changes those counts.
@@ -37,6 +40,7 @@ pub(crate) struct RequestContext {
     pub(crate) model: ModelIndex,
     /// What the client wrote to ask for it, if router metadata is wanted.
     pub(crate) requested: Option<Box<str>>,
+    pub(crate) names: RequestedNames,
     pub(crate) streamed: bool,
     pub(crate) session_id: Option<String>,
     /// See [`Identity::id`](crate::traffic::conversations::Identity::id). 0 if nothing needs it.
@@ -71,6 +75,16 @@ impl RequestContext {
         self.unpriced_name.as_deref().filter(|name| name.applies_to(target))
     }
 
+    /// The name in the record of a response of this model.
+    pub(crate) fn recorded_name(&self, model: ModelIndex) -> &str {
+        if self.has_level_8 { self.names.of(model) } else { "" }
+    }
+
+    /// A model of this request as limits see it.
+    pub(crate) fn limited(&self, model: ModelIndex) -> ForModel<'_> {
+        self.state.model(model).as_limited(self.names.of(model))
+    }
+
     /// What the record of a response of this credential names. A response that the vendor does not bill names none.
     pub(crate) fn recorded_credential(&self, credential: CredentialIndex, is_billed: bool) -> Option<&Arc<str>> {
         (self.has_level_8 && is_billed).then(|| self.state.credential_id(credential))
@@ -88,6 +102,7 @@ impl RequestContext {
             hints: Hints::default(),
             model,
             requested: None,
+            names: RequestedNames::default(),
             streamed: false,
             session_id: None,
             conversation: 0,

@@ -20,7 +20,7 @@ use tokio::sync::oneshot;
 use crate::active_config::auth::{Account, Principal};
 use crate::active_config::state::RoutingState;
 use crate::config::PassThrough;
-use crate::context::{Arrived, RoutePrice};
+use crate::context::{Arrived, RequestedNames, RoutePrice};
 use crate::error::EdgeError;
 use crate::net::public_url::base_url;
 use crate::net::reply::Reply;
@@ -78,6 +78,7 @@ pub(crate) async fn respond(
         headers: &head.fields,
         hints,
         model: route.model,
+        names: RequestedNames::default(),
         body: &body,
         prompt_tokens: 0,
         route_price: Some(route.price),
@@ -236,7 +237,7 @@ impl Admissible for Call<'_> {
     fn apply_policy(&mut self) -> Result<(), EdgeError> {
         let Account { rules, restrictions, limits, .. } = &*self.account;
         let has_budget = || {
-            let model = self.state.model(self.route.model).as_limited();
+            let model = self.state.model(self.route.model).as_limited("");
             let provider = &self.route.provider;
             limits.as_ref().is_some_and(|limits| !limits.select_spend(model, Some(provider)).is_empty())
         };
@@ -286,7 +287,7 @@ impl Admissible for Call<'_> {
         let model = self.state.model(self.route.model);
         let provider = Some(self.route.provider.as_str());
         let demand = FixedDemand {
-            model,
+            model: model.as_limited(""),
             provider,
             price: if let RoutePrice::PerCall(rate) = self.route.price { rate.times(1) } else { Money::ZERO },
             tokens: (0, 0),

@@ -137,6 +137,7 @@ fn client(
             address: connection.client,
             head,
             only_model,
+            names: Default::default(),
         }),
         settings,
     ))

@@ -27,6 +27,8 @@ pub enum Kind {
     Preset,
     /// A class of interchangeable models, which `auto/NAME` chooses from.
     Class,
+    /// A name that points at a model.
+    Name,
     /// A check of requests and responses.
     Guardrail,
     /// An identity provider whose tokens are accepted.
@@ -62,7 +64,7 @@ pub struct UnknownKind(pub String);
 
 impl Kind {
     /// Every kind, in order.
-    pub const ALL: [Kind; 21] = [
+    pub const ALL: [Kind; 22] = [
         Kind::Defaults,
         Kind::Routing,
         Kind::Provider,
@@ -71,6 +73,7 @@ impl Kind {
         Kind::Endpoint,
         Kind::Preset,
         Kind::Class,
+        Kind::Name,
         Kind::Guardrail,
         Kind::Issuer,
         Kind::Organisation,
@@ -97,6 +100,7 @@ impl Kind {
             Kind::Endpoint => "endpoint",
             Kind::Preset => "preset",
             Kind::Class => "class",
+            Kind::Name => "name",
             Kind::Guardrail => "guardrail",
             Kind::Issuer => "issuer",
             Kind::Organisation => "organisation",

@@ -115,9 +115,9 @@ impl Entry {
 }
 
 impl Reservation {
-    /// Says which model served. What is held of limits that name another model is given back.
-    pub fn served_by(&mut self, model: &str) {
-        let others = self.entries.iter().enumerate().filter(|(_, entry)| !entry.bucket.limit.counts_model(model));
+    /// Says which model served, and under which name. What is held of limits for other models and names is given back.
+    pub fn served_by(&mut self, model: &str, name: &str) {
+        let others = self.entries.iter().enumerate().filter(|(_, entry)| !entry.bucket.limit.counts_model(model, name));
         self.spared = others.fold(0, |bits, (index, _)| bits | 1 << index);
     }
 

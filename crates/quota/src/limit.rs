@@ -62,7 +62,7 @@ pub struct Limit {
     /// Micro-dollars that were spent at another gateway, and until when they count.
     #[serde(skip)]
     pub already_spent: Option<(u64, Micros)>,
-    /// `model` with each name replaced by its slug, where that differs. `model` itself stays, because it names the counter.
+    /// `model` with each other spelling of a model replaced by its slug, where that differs. `model` itself stays, because it names the counter.
     #[serde(skip)]
     pub model_slugs: Option<Arc<str>>,
     /// The same for `provider`.
@@ -134,9 +134,10 @@ impl Limit {
         }
     }
 
-    /// Whether it counts requests for the model with this slug.
-    pub fn counts_model(&self, slug: &str) -> bool {
-        self.model_slugs.as_ref().or(self.model.as_ref()).is_none_or(|group| is_in_group(group, slug))
+    /// Whether it counts requests for the model with this slug. `name` is what they have asked for, or empty. Patterns match slugs only.
+    pub fn counts_model(&self, slug: &str, name: &str) -> bool {
+        let has_name = |group: &str| !name.is_empty() && (group == name || group.split(',').any(|entry| entry == name));
+        self.model_slugs.as_ref().or(self.model.as_ref()).is_none_or(|group| is_in_group(group, slug) || has_name(group))
     }
 
     /// Whether it counts requests that the provider with this slug serves.

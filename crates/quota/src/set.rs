@@ -58,6 +58,8 @@ pub struct LimitSet {
 pub struct ForModel<'a> {
     /// `author/slug`.
     pub slug: &'a str,
+    /// The name under which the request has asked for it; empty if it has asked for the model itself.
+    pub name: &'a str,
     /// The model has no price, so limits on requests to free models count the request.
     pub is_free: bool,
 }
@@ -65,7 +67,7 @@ pub struct ForModel<'a> {
 impl ForModel<'_> {
     /// Whether a limit counts requests for this model, at its provider if it names one.
     fn is_counted_by(self, limit: &Limit) -> bool {
-        limit.counts_model(self.slug) && (self.is_free || limit.dimension != Dimension::FreeRequestsPerDay)
+        limit.counts_model(self.slug, self.name) && (self.is_free || limit.dimension != Dimension::FreeRequestsPerDay)
     }
 }
 

@@ -38,6 +38,11 @@ pub fn is_listed(model: &str) -> bool {
     Listings::shipped().lines.iter().any(|line| line.model == model)
 }
 
+/// The output of a model of the shipped catalog. Empty if that is text, or the model is not listed.
+pub fn outputs_of(model: &str) -> Vec<String> {
+    Listings::shipped().lines.iter().find(|line| line.model == model).and_then(|line| line.output.clone()).into_iter().collect()
+}
+
 /// Reads a file of `tidegate catalog update`. `None` if the shipped listings are newer.
 pub fn read_changes(path: &Path) -> Result<Option<Listings>, String> {
     let text = text_file::read(path).map_err(|error| format!("cannot read {}: {error}", path.display()))?;
@@ -70,7 +75,8 @@ impl Selection {
         let served_here: HashSet<&str> = models_of(own_endpoints).chain(discovered.clone().map(String::as_str)).collect();
         let is_amended = |slug: &&str| !served_here.contains(slug) && listings.lines.iter().any(|line| line.model == *slug);
         let amended: HashSet<&str> = file.models.0.iter().map(|(slug, _)| slug.as_str()).filter(is_amended).collect();
-        let taken: HashSet<String> = own_names.clone().filter(|name| !amended.contains(name.as_str())).map(|name| short_name(name)).collect();
+        let taken: HashSet<String> =
+            own_names.clone().filter(|name| !amended.contains(name.as_str())).map(|name| short_name(name)).collect();
         // Only a reviewed model may join a model that the file serves itself, or make its short name ambiguous.
         let is_free = |model: &str| reviewed.contains(model) || amended.contains(model) || !taken.contains(&short_name(model));
 
@@ -93,7 +99,8 @@ impl Selection {
         for (listing, endpoint) in &served {
             offers.entry(model_of(endpoint)).or_default().push(*listing);
         }
-        let in_file: HashSet<&str> = own_names.chain(discovered).map(String::as_str).collect();
+        let names = file.names.0.iter().map(|(name, _)| name);
+        let in_file: HashSet<&str> = own_names.chain(discovered).chain(names).map(String::as_str).collect();
         let is_alias = |name: &&str| !in_file.contains(name) && !listings.lines.iter().any(|line| line.model == *name);
         let model = |(slug, offers): (&str, Vec<_>)| {
             let mut entry = model_entry(slug, &offers, listings).or_else(|| patches.models.get(slug).cloned())?;

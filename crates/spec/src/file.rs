@@ -14,7 +14,7 @@ use crate::process::{
     Operations, QuotaConfig, StorageConfig, Telemetry, WorkerConfig, default_region,
 };
 use crate::resource::{
-    Defaults, EndpointConfig, ExperimentConfig, GuardrailConfig, IssuerConfig, JsonObject, KeyConfig, ModelClass, ModelConfig,
+    Defaults, EndpointConfig, ExperimentConfig, GuardrailConfig, IssuerConfig, JsonObject, KeyConfig, ModelClass, ModelConfig, NameConfig,
     OrganisationConfig, PoolConfig, ProviderConfig, WorkspaceConfig,
 };
 use crate::value::{Checked, Named, SecretRef};
@@ -75,6 +75,8 @@ pub struct File {
     pub providers: Named<ProviderConfig>,
     /// Models that clients can request, by slug (`author/name`).
     pub models: Named<ModelConfig>,
+    /// Your own names for models, such as `company/fast`. A name can move to another model.
+    pub names: Named<NameConfig>,
     /// Endpoints: which provider serves which model, at what price.
     pub endpoints: Checked<EndpointConfig>,
     /// Removals that a hot reload may apply: all `endpoints`, most `keys`, or `restrictions` of the last key. Unlisted removals are rejected until a

@@ -12,8 +12,8 @@ use crate::document::{Node, Place};
 use crate::file::{CatalogChoice, File};
 use crate::process::console::Binding;
 use crate::resource::{
-    Defaults, EndpointConfig, GuardrailConfig, IssuerConfig, KeyConfig, ModelConfig, OrganisationConfig, PoolConfig, PresetConfig,
-    ProviderConfig, ServiceConfig, WorkspaceConfig,
+    Defaults, EndpointConfig, GuardrailConfig, IssuerConfig, KeyConfig, ModelConfig, NameConfig, OrganisationConfig, PoolConfig, PresetConfig,
+    ProviderConfig, ServiceConfig, WorkspaceConfig, attach_names,
 };
 use crate::validator::{Names, Sealed, Validator};
 
@@ -70,6 +70,8 @@ pub struct Policies {
     pub guardrails: Vec<GuardrailConfig>,
     /// The models of each class, by its name without `auto/`.
     pub classes: Vec<(String, Vec<String>)>,
+    /// The entries of `names`.
+    pub names: Vec<NameConfig>,
     /// Splits and shadow traffic.
     pub experiments: Vec<tidegate_quality::Experiment>,
     /// Capacity pools, by name.
@@ -116,14 +118,21 @@ impl Validator<'_> {
         let mut models = self.models(&file.models, root.get("models"));
         let shipped = (file.catalog == Some(CatalogChoice::Shipped)).then(|| self.shipped(file, &endpoints, &mut providers, &mut models, root));
         self.models_of_services(&providers, &mut models, root);
+        let declared_names = self.names(&file.names, &models, &names_of(&providers, &models), root.get("names"));
+        attach_names(&declared_names, &mut models, tidegate_runtime::Clock::start().unix_seconds());
         let webhooks = services.iter().filter(|service| service.kind.receives_alerts());
-        let names = Names {
+        let mut names = Names {
             guardrails: file.guardrails.0.iter().map(|(name, _)| name.clone()).collect(),
             classes: file.classes.0.iter().map(|(name, _)| name.clone()).collect(),
             webhooks: webhooks.map(|service| service.provider.info.slug.clone()).collect(),
             ..names_of(&providers, &models)
         };
         self.outage_receivers(&file.defaults.outage_alerts, &services, root.get("defaults").get("outage_alerts"));
+        // Also those whose model is unknown, or has yet to be discovered.
+        for (name, raw) in &file.names.0 {
+            names.models.entry(name.clone()).or_insert_with(|| raw.model.clone());
+            names.given.insert(name.clone());
+        }
         let mut endpoints = self.endpoints(endpoints, &names, whole);
         if let Some(mut shipped) = shipped {
             // The file's own entries win.
@@ -180,6 +189,7 @@ impl Validator<'_> {
             policies: Policies {
                 experiments: self.experiments(&file.experiments, &file.workspaces, &models, &endpoints, &names, root.get("experiments")),
                 pools: self.pools(&file.pools, &file.workspaces, &providers, &endpoints, &names, root.get("pools")),
+                names: declared_names,
                 ..self.policies(file, services, &names, root)
             },
             issuers: self.issuers(&file.issuers, &file.workspaces, &names, root.get("issuers")),
@@ -269,7 +279,7 @@ fn take_services(providers: &mut Vec<ProviderConfig>) -> Vec<ServiceConfig> {
 pub(crate) fn names_of(providers: &[ProviderConfig], models: &[ModelConfig]) -> Names {
     let mut by_name = HashMap::new();
     for model in models {
-        for alias in &model.aliases {
+        for alias in model.other_names() {
             by_name.insert(alias.clone(), model.slug.clone());
         }
     }
@@ -286,6 +296,7 @@ pub(crate) fn names_of(providers: &[ProviderConfig], models: &[ModelConfig]) -> 
             .map(|name| name.to_lowercase())
             .collect(),
         models: by_name,
+        given: models.iter().flat_map(ModelConfig::given_names).cloned().collect(),
         servers: servers().filter(|(_, server)| !server.only_configured).map(|(slug, _)| slug.clone()).collect(),
         discovered: servers().flat_map(|(_, server)| &server.models).map(|(_, slug)| slug.clone()).collect(),
         vendors: providers.iter().filter_map(|one| Some((one.info.slug.clone(), &*one.info.built_in()?.info.slug))).collect(),

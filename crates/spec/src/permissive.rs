@@ -178,6 +178,7 @@ fn restricts(kind: Kind) -> bool {
         | Kind::Model
         | Kind::Endpoint
         | Kind::Class
+        | Kind::Name
         | Kind::Experiment
         | Kind::Person
         | Kind::Override

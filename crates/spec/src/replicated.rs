@@ -16,7 +16,7 @@ use crate::file::File;
 use crate::mesh::{Check, MeshConfig};
 use crate::resource::provider::{exposure, tls};
 use crate::resource::{
-    CredentialConfig, Defaults, EndpointConfig, ExperimentConfig, KeyPolicy, OrganisationConfig, ProviderConfig, WorkspaceConfig,
+    CredentialConfig, Defaults, EndpointConfig, ExperimentConfig, KeyPolicy, NameConfig, OrganisationConfig, ProviderConfig, WorkspaceConfig,
     section_of,
 };
 use crate::validator::{Disabled, Files, OpenSealed, Sealed, Secrets, Validator, placeholder, validate_body};
@@ -280,6 +280,7 @@ pub fn shared_limits(kind: Kind, body: &[u8]) -> SharedLimits {
         | Kind::Endpoint
         | Kind::Preset
         | Kind::Class
+        | Kind::Name
         | Kind::Experiment
         | Kind::Pool
         | Kind::Guardrail
@@ -302,6 +303,12 @@ pub fn max_key_lifetime(body: &[u8]) -> Option<std::time::Duration> {
 #[must_use]
 pub fn routing_settings(body: &[u8]) -> Option<tidegate_routing::Settings> {
     validate_body(body, |_, settings: &tidegate_routing::Settings, _| settings.clone())
+}
+
+/// Reads the body of a name. `None` if it cannot be read; edges reject it as well.
+#[must_use]
+pub fn name(body: &[u8]) -> Option<NameConfig> {
+    validate_body(body, |_, raw: &NameConfig, _| raw.clone())
 }
 
 /// Reads the body of an experiment. `None` if it cannot be read; edges reject it as well.

@@ -9,6 +9,7 @@ mod issuer;
 mod key;
 mod limit;
 mod model;
+mod name;
 mod owner;
 mod pool;
 mod preferences;
@@ -26,6 +27,8 @@ pub use guardrail::{ExternalCheck, GuardrailConfig, OnError, Scan};
 pub use issuer::{Authority, ClaimMapping, DirectoryGroups, EmailVerification, IssuerConfig, KeySource, LoginClient, ScimConfig};
 pub use key::{KeyConfig, KeyPolicy, NO_ORGANISATION};
 pub use model::{DefaultParameters, ModelClass, ModelConfig};
+pub(crate) use name::attach as attach_names;
+pub use name::{NameConfig, NameMove};
 pub use owner::{OrganisationConfig, WorkspaceConfig};
 pub use pool::{Overflow, PoolConfig};
 pub use preset::{JsonObject, PresetConfig};
@@ -47,6 +50,7 @@ pub fn section_of(kind: Kind) -> &'static str {
         Kind::Endpoint => "endpoints",
         Kind::Preset => "presets",
         Kind::Class => "classes",
+        Kind::Name => "names",
         Kind::Guardrail => "guardrails",
         Kind::Issuer => "issuers",
         Kind::Organisation => "organisations",

@@ -69,8 +69,10 @@ pub(crate) struct Names {
     pub(crate) providers: HashSet<String>,
     /// Their slugs and display names, in lower case.
     pub(crate) provider_names: HashSet<String>,
-    /// Slugs and aliases of models; the value is the slug.
+    /// Slugs, aliases and names of models; the value is the slug.
     pub(crate) models: HashMap<String, String>,
+    /// See [`ModelConfig::given_names`](crate::resource::ModelConfig::given_names).
+    pub(crate) given: HashSet<String>,
     /// The slugs of the providers that discover models.
     pub(crate) servers: Vec<String>,
     /// The slugs that those give to models in `server.models`.
@@ -102,6 +104,11 @@ impl Names {
     /// The slug of the model that a slug or alias means. An unknown name stays as it is.
     pub(crate) fn slug<'a>(&'a self, name: &'a str) -> &'a str {
         self.models.get(name).map_or(name, String::as_str)
+    }
+
+    /// The same, but a name stays, because it may move.
+    pub(crate) fn name_or_slug<'a>(&'a self, name: &'a str) -> &'a str {
+        if self.given.contains(name) { name } else { self.slug(name) }
     }
 }
 
@@ -170,10 +177,10 @@ impl<'a> Validator<'a> {
         }
     }
 
-    /// The slugs of models that must exist. Aliases are resolved.
+    /// The slugs or names of models that must exist.
     pub(crate) fn model_slugs(&mut self, raw: &[String], names: &Names, place: Place<'_>) -> Vec<String> {
         raw.iter().enumerate().for_each(|(index, slug)| self.known_model(slug, names, place.item(index)));
-        raw.iter().map(|slug| names.slug(slug).to_owned()).collect()
+        raw.iter().map(|slug| names.name_or_slug(slug).to_owned()).collect()
     }
 
     pub(crate) fn slug_of(&mut self, name: &str, what: &str, section: Place<'_>) {

@@ -54,6 +54,7 @@ fn catalog_of(mesh: &MeshConfig, countries: &BTreeMap<String, String>) -> Result
         },
         slug: model.slug.clone(),
         name: model.name.clone(),
+        names: model.given_names().cloned().collect(),
         description: model.description.clone(),
         created: model.created,
         market: Market::of(&model.output_modalities),
@@ -161,7 +162,7 @@ impl Owners {
         let organisation = organisation.and_then(|name| self.organisations.get(name));
         let levels = organisation.into_iter().chain(workspace.and_then(|name| self.workspaces.get(name))).chain(own);
         let all = levels.fold(Arc::clone(&self.defaults), |above, level| above.with_owner(level));
-        KeyAccess { preferences: Arc::clone(&all.preferences), allows: Box::new(move |snapshot, model| all.allows(snapshot, model)) }
+        KeyAccess { preferences: Arc::clone(&all.preferences), allows: Box::new(move |snapshot, model| all.allows_any_name(snapshot, model)) }
     }
 }
 

@@ -49,6 +49,7 @@ pub struct ProviderResponse {
 #[serde(default)]
 pub struct GatewayFields {
     pub api: Option<String>,
+    pub requested: Option<String>,
     pub fee: f64,
     pub usage_estimated: bool,
     pub line_items: Vec<LineItemView>,

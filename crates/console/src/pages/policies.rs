@@ -143,10 +143,11 @@ fn classes(cx: &Context<'_>, catalog: &Catalog, activity: Option<&Activity>) -> 
         (ui::head(&["Class", "Model", "#Endpoints", "#Requests"][..3 + usize::from(activity.is_some())]))
         tbody.dense {
             @for (class, models) in &catalog.policies.classes {
-                @for (at, model) in models.iter().enumerate() {
+                @for (at, name) in models.iter().enumerate() {
+                    @let model = catalog.snapshot.model(name).map_or(name.as_str(), |model| catalog.snapshot.models()[model.get()].slug());
                     tr {
                         @if at == 0 { th rowspan=(models.len()) { "auto/" (class) } }
-                        td.indent { a href=(cx.link_to("/models", model)) { (model) } }
+                        td.indent { a href=(cx.link_to("/models", model)) { (name) } }
                         td.num { (catalog.offers_of(model).count()) }
                         @if let Some(activity) = activity { td.num { (chosen(activity, class, model)) } }
                     }

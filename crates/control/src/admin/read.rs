@@ -1,6 +1,6 @@
 //! The shared read routes on a control node. They show this node's state and need no leader.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 
 use serde_json::Value;
 use tidegate_admin::read::{
@@ -11,6 +11,7 @@ use tidegate_admin::{AdminError, Result};
 use tidegate_ledger::Rate;
 use tidegate_proto::Kind;
 use tidegate_runtime::BoxFuture;
+use tidegate_spec::{catalog, replicated};
 
 use super::{Admin, edge_queries, usage};
 use crate::sync::discovered::Discovered;
@@ -67,9 +68,18 @@ impl ReadSource for Admin {
             let discovered = discovered.filter(move |(id, _)| id.kind == kind.as_str()).map(|(id, body)| (id.name.as_str(), body));
             configured.chain(discovered).map(|(name, body)| (name, serde_json::from_slice::<Value>(body).unwrap_or_default()))
         };
+        let now = self.parts.clock.unix_seconds();
+        let mut names: HashMap<String, Vec<String>> = HashMap::new();
+        for (id, resource) in state.newest().of_kind(Kind::Name) {
+            if let Some(name) = replicated::name(&resource.body) {
+                names.entry(name.model_at(now).to_owned()).or_default().push(id.name().to_owned());
+            }
+        }
         let models = specs(Kind::Model).map(|(slug, spec)| {
-            let list = |field: &str| spec[field].as_array().into_iter().flatten().filter_map(scalar).collect();
-            Model::new(slug, scalar(&spec["name"]).as_deref(), list("aliases"), list("output_modalities"))
+            let list = |spec: &Value, field: &str| spec[field].as_array().into_iter().flatten().filter_map(scalar).collect::<Vec<_>>();
+            let aliases = [names.remove(slug).unwrap_or_default(), list(&spec, "aliases")].concat();
+            let outputs = if spec["output_modalities"].is_null() { catalog::outputs_of(slug) } else { list(&spec, "output_modalities") };
+            Model::new(slug, scalar(&spec["name"]).as_deref(), aliases, outputs)
         });
         let endpoints = specs(Kind::Endpoint).map(|(name, spec)| (scalar(&spec["model"]).unwrap_or_default(), endpoint(name, &spec)));
         Ok(ModelList::new(state.revision(), models, endpoints))

@@ -112,7 +112,8 @@ fn servers(state: &State) -> BTreeMap<&str, Value> {
 
 fn aliases(state: &State) -> HashSet<String> {
     let lists = state.newest().of_kind(Kind::Model).map(|(_, resource)| field(resource, "aliases"));
-    lists.flat_map(|list| serde_json::from_value::<Vec<String>>(list).unwrap_or_default()).collect()
+    let names = state.newest().of_kind(Kind::Name).map(|(id, _)| id.name().to_owned());
+    lists.flat_map(|list| serde_json::from_value::<Vec<String>>(list).unwrap_or_default()).chain(names).collect()
 }
 
 fn field(resource: &Resource, name: &str) -> Value {

@@ -76,7 +76,8 @@ impl Server {
             }
             let slug = mapped.unwrap_or_else(|| format!("{provider}/{}", served.own_name()));
             let name = format!("{slug}@{provider}");
-            if mesh.models.iter().any(|model| model.aliases.contains(&slug)) || !endpoint_names.insert(name.clone()) {
+            let is_name = mesh.policies.names.iter().any(|name| name.name == slug);
+            if is_name || mesh.models.iter().any(|model| model.aliases.contains(&slug)) || !endpoint_names.insert(name.clone()) {
                 tracing::warn!(
                     provider,
                     model = served.name,

@@ -5,6 +5,7 @@ mod parts;
 mod versions;
 
 use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
 
 use tidegate_routing::ModelIndex;
 use tidegate_spec::fault::EdgeFacts;
@@ -21,8 +22,10 @@ pub(crate) use versions::{NameKind, name_at_author, serves_version};
 pub(crate) struct KnownNames {
     /// By [`ModelIndex`].
     slugs: Vec<Box<str>>,
-    /// Slugs and aliases.
+    /// Slugs, aliases and names.
     exact: HashMap<Box<str>, ModelIndex>,
+    /// The names that the operator has given. Those of a model that has yet to be discovered are not in `exact`.
+    given: HashSet<Arc<str>>,
     /// Names without their author, and names in the author's own API; `None` where several authors have a model of that name.
     bare: HashMap<String, Option<ModelIndex>>,
     /// Sorted by model.
@@ -51,8 +54,10 @@ impl KnownNames {
         let mut names = Self { serves_new_models: config.defaults.serve_new_models, ..Self::default() };
         let indexed = || (0..).map(ModelIndex::new).zip(&config.models);
         for (index, model) in indexed() {
-            names.exact.extend(model.aliases.iter().map(|alias| (alias.as_str().into(), index)));
+            names.exact.extend(model.other_names().map(|name| (name.as_str().into(), index)));
+            names.given.extend(model.given_names().map(|name| name.as_str().into()));
         }
+        names.given.extend(config.policies.names.iter().map(|name| name.name.as_str().into()));
         for (index, model) in indexed() {
             names.slugs.push(model.slug.as_str().into());
             names.exact.insert(model.slug.as_str().into(), index);
@@ -135,7 +140,13 @@ impl KnownNames {
     }
 
     pub(crate) fn is_slug_or_alias(&self, name: &str) -> bool {
-        self.exact.contains_key(name)
+        self.exact.contains_key(name) || self.given.contains(name)
+    }
+
+    /// `written`, if it is a name that the operator has given.
+    #[inline]
+    pub(crate) fn given(&self, written: &str) -> Option<&Arc<str>> {
+        self.given.get(written)
     }
 
     /// The model that a name in a restriction means: that of a request with this name, unless that is only a guess.
@@ -145,7 +156,12 @@ impl KnownNames {
         Some(self.slug(self.exact.get(name).copied().or_else(|| self.model(plain)).or_else(version)?))
     }
 
-    /// An entry of a restriction as edges match it: the slug of its model, or else its class or pattern.
+    /// An entry of a limit or a list as edges match it: a given name stays, and anything else is [resolved](Self::resolved).
+    pub(crate) fn restricted<'a>(&'a self, entry: &'a str) -> &'a str {
+        self.given(entry).or_else(|| self.given(without_variant(entry))).map_or_else(|| self.resolved(entry), |name| name)
+    }
+
+    /// The slug of an entry's model, or else its class or pattern.
     pub(crate) fn resolved<'a>(&'a self, entry: &'a str) -> &'a str {
         self.model_slug(entry).unwrap_or_else(|| without_variant(entry))
     }
@@ -163,7 +179,7 @@ impl KnownNames {
         {
             return slug;
         }
-        self.resolved(entry).to_owned()
+        self.restricted(entry).to_owned()
     }
 
     /// The pool with its models [resolved](Self::resolved).

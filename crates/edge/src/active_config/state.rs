@@ -69,8 +69,8 @@ pub(crate) struct RoutingState {
     pub(crate) client_headers: Vec<HeaderName>,
     /// Those that are inference servers.
     pub(crate) servers: HashMap<String, Arc<Provider>>,
-    /// When an announced price begins, in Unix seconds.
-    pub(crate) next_prices_at: Option<u64>,
+    /// When an announced price begins or a name moves, in Unix seconds.
+    pub(crate) next_change_at: Option<u64>,
     /// With either of those: the whole configuration without what was discovered.
     pub(crate) declared: Option<Box<MeshConfig>>,
     /// The servers that guardrails and alerts call.
@@ -136,7 +136,7 @@ impl RoutingState {
 
     /// The names of all models, aliases included.
     pub(crate) fn model_names(&self) -> impl Iterator<Item = &str> {
-        self.models.iter().flat_map(|model| std::iter::once(&model.config.slug).chain(&model.config.aliases)).map(String::as_str)
+        self.models.iter().flat_map(|model| std::iter::once(&model.config.slug).chain(model.config.other_names())).map(String::as_str)
     }
 
     /// The endpoint of the model that the provider of `beside` calls `name`.

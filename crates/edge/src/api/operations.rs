@@ -172,7 +172,12 @@ impl ReadSource for EdgeSource {
     fn models(&self) -> Result<ModelList> {
         let state = self.shared.state.load();
         let models = state.models().iter().map(|model| {
-            Model::new(&model.slug, Some(&model.config.name), model.config.aliases.clone(), model.config.output_modalities.clone())
+            Model::new(
+                &model.slug,
+                Some(&model.config.name),
+                model.config.other_names().cloned().collect(),
+                model.config.output_modalities.clone(),
+            )
         });
         let endpoints = state.targets().iter().zip(0..).map(|(target, index)| {
             let shown = ModelEndpoint {

@@ -10,7 +10,7 @@ use tidegate_wire::{Api, InPath};
 use super::client::{Client, Server};
 use super::failure::{Failure, Result};
 use super::upstream::Headers;
-use crate::context::Arrived;
+use crate::context::{Arrived, RequestedNames};
 use crate::pipeline::admit::Admitted;
 use crate::pipeline::model_name::no_route;
 use crate::pipeline::receive::hints_of;
@@ -58,6 +58,7 @@ impl Attempt {
             headers: &client.head.fields,
             hints: hints_of(&client.head.fields, &client.account, &client.state)?,
             model: server.model,
+            names: RequestedNames::default(),
             body: &message.to_json().into(),
             prompt_tokens: 0,
             route_price: None,

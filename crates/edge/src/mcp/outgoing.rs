@@ -158,7 +158,7 @@ impl Admissible for Outgoing<'_> {
         let provider = Some(self.server.name());
         let price = Money::from_picodollars(model.ceiling.request.into());
         let demand = FixedDemand {
-            model,
+            model: model.as_limited(""),
             provider,
             price,
             tokens: (0, 0),

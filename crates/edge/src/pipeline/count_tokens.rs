@@ -73,6 +73,7 @@ impl Admissible for Count<'_> {
         let ModelRequest { state, call, policy, models, .. } = &mut self.request;
         let Some(model) = call.model().and_then(|name| state.named(name)) else { return Ok(()) };
         models.push(model);
+        policy.names.set(model, call.model().and_then(|name| state.given_name(name)));
         // With one endpoint, a plan says that the policy admits this very server.
         let &[endpoint] = state.snapshot.endpoints_of(model) else { return Ok(()) };
         let counts = state.target(endpoint).provider.server.as_ref().is_some_and(|server| server.config.count_tokens);

@@ -10,7 +10,7 @@ use tidegate_wire::{BedrockGuardrail, Call};
 
 use crate::active_config::auth::{Account, Restrictions};
 use crate::active_config::state::{RoutingState, Target, VendorName};
-use crate::context::BedrockOptions;
+use crate::context::{BedrockOptions, RequestedNames};
 use crate::error::EdgeError;
 
 #[derive(Debug, Clone, Default)]
@@ -22,6 +22,7 @@ pub(crate) struct EffectivePolicy {
     pub(crate) bedrock_guardrail: Option<Arc<BedrockGuardrail>>,
     /// The snapshots and moving names that the request asks for. Most requests have none.
     pub(crate) vendor_names: Vec<VendorName>,
+    pub(crate) names: RequestedNames,
     /// The most output tokens that prepaid credits pay for, if that is less than the request may have.
     pub(crate) paid_output: Option<u32>,
     /// The fields that the call has only from its model's `default_parameters`. Known only while there are experiments.
@@ -39,6 +40,7 @@ impl EffectivePolicy {
             narrowed: None,
             bedrock_guardrail: None,
             vendor_names: Vec::new(),
+            names: RequestedNames::default(),
             paid_output: None,
             defaulted: None,
             defaults_of: None,
@@ -112,15 +114,20 @@ impl EffectivePolicy {
         self.narrowed.as_ref().unwrap_or(&self.restrictions.preferences)
     }
 
-    #[inline]
+    /// Whether the client may ask for the model itself.
     pub(crate) fn allows(&self, state: &RoutingState, model: ModelIndex) -> bool {
-        self.restrictions.allows(&state.snapshot, model)
+        self.restrictions.allows(&state.snapshot, model, "")
     }
 
-    /// Whether the model is allowed, and has an endpoint that the preferences leave.
+    /// Whether the gateway may choose the model for the client.
+    pub(crate) fn may_get(&self, state: &RoutingState, model: ModelIndex) -> bool {
+        self.restrictions.allows_any_name(&state.snapshot, model)
+    }
+
+    /// Whether the client [may get](Self::may_get) the model, and it has an endpoint that the preferences leave.
     pub(crate) fn can_reach(&self, state: &RoutingState, model: ModelIndex) -> bool {
         let intent = Intent { preferences: Arc::clone(self.preferences()), ..Intent::new(model, Timestamp(u64::MAX), 0) };
-        self.allows(state, model) && Plan::new(&state.snapshot, intent).is_ok()
+        self.may_get(state, model) && Plan::new(&state.snapshot, intent).is_ok()
     }
 }
 

@@ -11,6 +11,8 @@ use crate::error::EdgeError;
 
 /// The error for a name that is no model. It is not the client's while a server that may have the model is down.
 pub(crate) fn unknown_model(state: &RoutingState, slug: &str) -> EdgeError {
+    let name = state.config.policies.names.iter().find(|name| name.name == slug);
+    let slug = name.map_or(slug, |name| name.model_at(tidegate_runtime::Clock::start().unix_seconds()));
     match state.silent_server_of(slug) {
         Some(server) => EdgeError::Policy {
             error_type: ErrorType::ProviderOverloaded,
@@ -34,7 +36,8 @@ pub(crate) fn not_allowed(state: &RoutingState, restrictions: &Restrictions, nam
         (0..).map(ModelIndex::new).zip(state.models()).filter(|(_, model)| model.task == task && !model.is_retired).collect();
     models.sort_by_key(|(_, model)| !model.slug.starts_with(author));
     let reachable = models.into_iter().filter(|(index, _)| restrictions.can_reach(&state.snapshot, *index));
-    EdgeError::ModelNotAllowed { model: name.to_owned(), allowed: reachable.take(NAMED).map(|(_, model)| model.slug.to_string()).collect() }
+    let usable = reachable.flat_map(|(index, _)| restrictions.usable_names(&state.snapshot, index));
+    EdgeError::ModelNotAllowed { model: name.to_owned(), allowed: usable.take(NAMED).map(str::to_owned).collect() }
 }
 
 /// The error for models of which no endpoint may serve a request.
@@ -63,19 +66,20 @@ pub(crate) fn in_other_regions<'a>(state: &RoutingState, mut models: impl Iterat
     Some(NoRoute { code: NoRouteCode::NoEndpoints, excluded_by: vec!["gateway_region"], constraint, excluded: Vec::new() })
 }
 
-/// Known slugs that look like the unknown one, best first.
+/// Known slugs and names that look like the unknown one, best first.
 pub(crate) fn similar(state: &RoutingState, unknown: &str) -> Vec<String> {
     let wanted = unknown.rsplit('/').next().unwrap_or(unknown).to_ascii_lowercase();
     let mut scored: Vec<((usize, usize), &str)> = state
         .models()
         .iter()
-        .filter_map(|model| {
-            let name = model.slug.rsplit('/').next().unwrap_or(&model.slug).to_ascii_lowercase();
+        .flat_map(|model| std::iter::once(&model.config.slug).chain(&model.config.names))
+        .filter_map(|slug| {
+            let name = slug.rsplit('/').next().unwrap_or(slug).to_ascii_lowercase();
             let shared = name.bytes().zip(wanted.bytes()).take_while(|(a, b)| a == b).count();
             let near = shared * 2 >= wanted.len().max(1) || name.contains(&wanted) || wanted.contains(&name);
             let same_end =
                 name.bytes().rev().zip(wanted.bytes().rev()).take_while(|pair| pair.0 == pair.1 || *pair == (b'.', b'-')).count();
-            near.then_some(((shared, same_end), model.slug.as_ref()))
+            near.then_some(((shared, same_end), slug.as_str()))
         })
         .collect();
     scored.sort_by(|a, b| b.0.cmp(&a.0).then(a.1.cmp(b.1)));

@@ -211,6 +211,7 @@ impl ModelRequest<'_> {
         let context = RequestContext {
             model: self.models[0],
             requested: self.requested,
+            names: self.policy.names.clone(),
             paid: containers::paid_options(&call),
             streamed: call.stream(),
             session_id: call.session_id().map(str::to_owned).or_else(|| self.hints.session.take()),

@@ -21,7 +21,7 @@ use super::phase::settle::reject;
 use super::trace::RequestTrace;
 use crate::active_config::auth::{Account, Principal};
 use crate::active_config::state::RoutingState;
-use crate::context::{Arrived, RequestContext, Retention, RoutePrice};
+use crate::context::{Arrived, RequestContext, RequestedNames, Retention, RoutePrice};
 use crate::error::{EdgeError, FailedAttempts};
 use crate::hints::Hints;
 use crate::net::reply::Reply;
@@ -44,6 +44,7 @@ pub(crate) struct RelayedRequest<'a> {
     pub(crate) headers: &'a Fields,
     pub(crate) hints: Hints,
     pub(crate) model: ModelIndex,
+    pub(crate) names: RequestedNames,
     /// As the provider gets it. Only the archive and the counts of bytes read it.
     pub(crate) body: &'a Bytes,
     /// An estimate, in case the provider reports none.
@@ -68,6 +69,7 @@ impl Relayed {
             session_id: request.hints.session.take(),
             user: end_user(request.account, request.headers, None).map(Into::into),
             hints: request.hints,
+            names: request.names,
             request_bytes: request.body.len(),
             retention: Retention::of(&request.account.restrictions.preferences),
             route_price: request.route_price,

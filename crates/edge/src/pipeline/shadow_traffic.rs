@@ -111,7 +111,7 @@ impl ShadowRequest {
     async fn judge(&self, copy: Arc<Recording>) -> Option<Option<Variant>> {
         let state = &self.context.state;
         let account = self.context.principal.account();
-        let judge = self.experiment().judge.filter(|judge| self.input().policy.allows(state, *judge))?;
+        let judge = self.experiment().judge.filter(|judge| self.input().policy.may_get(state, *judge))?;
         let shared = Arc::clone(&self.worker.shared);
         let original = Arc::clone(&self.original);
         let prepare = move || {

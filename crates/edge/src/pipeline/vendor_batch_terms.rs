@@ -39,6 +39,9 @@ pub(crate) struct Terms {
     account: String,
     /// See [`AsSent::defaults`].
     defaults: Vec<String>,
+    /// The name that its lines have asked for, which may move before they are charged.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub(crate) name: String,
 }
 
 /// A destination in a configuration that has its terms.
@@ -46,6 +49,7 @@ pub(crate) struct Agreed {
     pub(crate) as_sent: AsSent,
     pub(crate) endpoint: EndpointIndex,
     pub(crate) credential: CredentialIndex,
+    pub(crate) name: Option<Arc<str>>,
 }
 
 /// A way to ask a vendor for a batch.
@@ -59,7 +63,13 @@ pub(crate) struct Access {
 }
 
 impl Terms {
-    pub(crate) fn of(state: &RoutingState, endpoint: EndpointIndex, credential: CredentialIndex, defaults: Vec<String>) -> Self {
+    pub(crate) fn of(
+        state: &RoutingState,
+        endpoint: EndpointIndex,
+        credential: CredentialIndex,
+        defaults: Vec<String>,
+        name: &str,
+    ) -> Self {
         let target = state.target(endpoint);
         Self {
             provider: target.provider.info.slug.clone(),
@@ -73,6 +83,7 @@ impl Terms {
             own_key: state.is_own_key(credential),
             account: state.account_fingerprint(&target.provider, credential),
             defaults,
+            name: name.to_owned(),
         }
     }
 
@@ -135,7 +146,7 @@ impl Destination {
     pub(crate) fn agreed(&self, present: Arc<RoutingState>, shared: &Shared) -> Option<Agreed> {
         let state = match (&self.terms, self.find(&present)) {
             (Some(terms), found)
-                if found.is_none_or(|(at, account)| Terms::of(&present, at, account, terms.defaults.clone()) != *terms) =>
+                if found.is_none_or(|(at, account)| Terms::of(&present, at, account, terms.defaults.clone(), &terms.name) != *terms) =>
             {
                 Arc::new(terms.applied_to(&present, &self.credential, shared)?)
             }
@@ -144,6 +155,7 @@ impl Destination {
         let endpoint = state.endpoint_by_id(self.endpoint)?;
         let credential = self.find(&state).map(|(_, credential)| credential).or_else(|| Some(self.accesses(&state).first()?.credential))?;
         let defaults = self.terms.as_ref().map(|terms| terms.defaults.as_slice().into());
-        Some(Agreed { as_sent: AsSent { state, defaults }, endpoint, credential })
+        let name = self.terms.as_ref().filter(|terms| !terms.name.is_empty()).map(|terms| terms.name.as_str().into());
+        Some(Agreed { as_sent: AsSent { state, defaults }, endpoint, credential, name })
     }
 }

@@ -44,7 +44,7 @@ pub(crate) async fn run(shared: Arc<Shared>, tasks: Tasks, first: oneshot::Sende
             });
         }
         first = None;
-        if shared.state.load().next_prices_at.is_some() {
+        if shared.state.load().next_change_at.is_some() {
             compile(&shared);
         }
         pool.sweep(Instant::now());
@@ -181,12 +181,12 @@ async fn addresses(provider: &Provider, server: &Server) -> Result<Vec<(String, 
     Ok(found.into_iter().map(|address| (address.ip().to_string(), address.port())).collect())
 }
 
-/// Builds the state again if a server's models have changed, or a price begins. A reload that comes between wins, and the next tick looks at its state.
+/// Builds the state again if a server's models have changed, a price begins or a name moves. A reload that comes between wins, and the next tick looks at its state.
 fn compile(shared: &Shared) {
     let before = shared.state.load_full();
     let is_stale = before.servers.values().filter_map(|provider| provider.server.as_ref()).any(|server| !server.is_compiled());
-    let has_new_prices = before.next_prices_at.is_some_and(|at| at <= shared.clock.unix_seconds());
-    if let Some(declared) = before.declared.as_deref().filter(|_| is_stale || has_new_prices) {
+    let is_due = before.next_change_at.is_some_and(|at| at <= shared.clock.unix_seconds());
+    if let Some(declared) = before.declared.as_deref().filter(|_| is_stale || is_due) {
         match RoutingState::build(declared.clone(), Some(&before), &shared.metrics) {
             Ok(state) => drop(shared.state.compare_and_swap(&before, Arc::new(state))),
             Err(problems) => tracing::warn!(?problems, "discovered models cannot be served"),

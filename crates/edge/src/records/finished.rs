@@ -90,7 +90,7 @@ impl<'a> Finished<'a> {
                 error_type: self.end.error_type,
                 tags: context.hints.tags.as_deref().unwrap_or_default(),
                 credential: served.and_then(|note| context.recorded_credential(note.plan.credential, bill.is_priced)),
-                requested: "",
+                requested: context.recorded_name(served.map_or(context.model, |note| note.plan.model)),
                 month: "",
                 usage: &bill.usage,
                 charge: &bill.charge,

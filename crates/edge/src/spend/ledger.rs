@@ -98,7 +98,7 @@ impl Unfinished {
 }
 
 fn settlement(generation: &Generation, mut reservation: Reservation) -> Settlement {
-    reservation.served_by(&generation.model);
+    reservation.served_by(&generation.model, &generation.requested);
     let used = tidegate_quota::Usage {
         requests: 1,
         input_tokens: generation.usage.prompt_tokens,

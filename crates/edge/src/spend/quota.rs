@@ -26,7 +26,8 @@ use tidegate_wire::Call;
 use ulid::Ulid;
 
 use crate::active_config::auth::{Account, Principal};
-use crate::active_config::state::{ModelFacts, RoutingState};
+use crate::active_config::state::RoutingState;
+use crate::context::RequestedNames;
 use crate::forecast::{Forecast, Forecasts};
 use crate::spend::alerts::{Alerts, Level};
 use crate::spend::ledger::{PendingSettlement, micro_dollars};
@@ -71,6 +72,7 @@ pub(crate) struct Demand<'a> {
     pub(crate) call: &'a Call,
     /// Accepted models, the first one asked for first.
     pub(crate) models: &'a [ModelIndex],
+    pub(crate) names: &'a RequestedNames,
     /// With padding.
     pub(crate) prompt_tokens: u32,
     /// The call's limit, or the lower one that credits pay for.
@@ -104,7 +106,7 @@ impl Demand<'_> {
 
 /// What a relayed call wants: a tool call, a pass-through call, or a turn of a voice session.
 pub(crate) struct FixedDemand<'a> {
-    pub(crate) model: &'a ModelFacts,
+    pub(crate) model: ForModel<'a>,
     /// `None` until it is chosen.
     pub(crate) provider: Option<&'a str>,
     /// Before fees.
@@ -163,7 +165,7 @@ impl Quotas {
         let Some(limits) = demand.account.limits.as_ref() else { return Ok(ReservationGuard::nothing(self)) };
         // A client that names several models may be served by any of them: the request counts as free only if all of them are free.
         let is_free = demand.models.iter().all(|model| demand.state.model(*model).ceiling.free);
-        let asked = ForModel { is_free, ..demand.state.model(demand.models[0]).as_limited() };
+        let asked = ForModel { is_free, ..demand.state.model(demand.models[0]).as_limited(demand.names.of(demand.models[0])) };
         let selection = limits.select(asked, None);
         let selection = if is_free && demand.costs_nothing() { limits.without_postpaid(selection) } else { selection };
         let may_pay_twice = demand.principal.policy.own.hedge;
@@ -241,7 +243,7 @@ impl Quotas {
         account: &Account,
         FixedDemand { model, provider, price, tokens: (input_tokens, output_tokens), id, timeout, max_wait }: FixedDemand<'_>,
     ) -> Result<ReservationGuard, Box<Rejected>> {
-        let selected = account.limits.as_ref().map(|limits| (limits, limits.select(model.as_limited(), provider)));
+        let selected = account.limits.as_ref().map(|limits| (limits, limits.select(model, provider)));
         let Some((limits, selection)) = selected.filter(|(_, selection)| !selection.is_empty()) else {
             return Ok(ReservationGuard::nothing(self));
         };

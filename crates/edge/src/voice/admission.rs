@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use tidegate_http::Head;
 use tidegate_ledger::{Billable, Invoice, Metered, PriceTime, Usage};
 use tidegate_routing::{EndpointIndex, Intent, ModelIndex, Needs, Plan, Timestamp};
@@ -12,7 +13,7 @@ use tidegate_wire::{Api, Dialect, ErrorType, RequestError, Task, Texts};
 
 use crate::active_config::auth::{Account, Principal};
 use crate::active_config::state::{RoutingState, Target};
-use crate::context::Arrived;
+use crate::context::{Arrived, RequestedNames};
 use crate::error::EdgeError;
 use crate::hints::Hints;
 use crate::net::memory::{Room, Urgency};
@@ -40,6 +41,8 @@ pub(super) struct Client {
     pub(super) head: Box<Head>,
     /// The model that its client secret is for.
     pub(super) only_model: Option<String>,
+    /// Of the session's model, and of the one that transcribes.
+    pub(super) names: Mutex<RequestedNames>,
 }
 
 /// What is asked for.
@@ -99,8 +102,9 @@ impl Client {
     pub(super) async fn grant_for_record(&self, principal: &Arc<Principal>, demand: Demand) -> Option<Granted> {
         let shared = &self.worker.shared;
         let account = principal.account();
+        let names = self.names.lock().clone();
         let served = ServedBy {
-            model: self.state.model(demand.model).as_limited(),
+            model: self.state.model(demand.model).as_limited(names.of(demand.model)),
             provider: &self.state.target(demand.endpoint?).provider.info.slug,
         };
         let id = request_id(&arrive(shared, Api::Realtime).id);
@@ -127,6 +131,7 @@ impl Client {
             headers: &self.head.fields,
             hints,
             model: granted.model,
+            names: self.names.lock().clone(),
             body: &Bytes::new(),
             prompt_tokens: u32::try_from(prompt_tokens).unwrap_or(u32::MAX),
             route_price: None,
@@ -148,6 +153,11 @@ impl Client {
         }
     }
 
+    /// Remembers how the client has written a model.
+    pub(super) fn note_name(&self, model: ModelIndex, written: &str) {
+        self.names.lock().set(model, self.state.given_name(slug_in(written)));
+    }
+
     /// Whether an endpoint has this session's API. Vertex AI and Bedrock have other protocols.
     fn is_spoken_at(&self, target: &Target) -> bool {
         let info = &target.provider.info;
@@ -162,7 +172,7 @@ impl Client {
 
 /// The voice model of this name. Google's clients put `models/` before it.
 pub(super) fn named(state: &RoutingState, name: &str) -> Result<ModelIndex, EdgeError> {
-    let name = ModelName::parse(name.strip_prefix("models/").unwrap_or(name)).slug;
+    let name = slug_in(name);
     let name = &name[..name.floor_char_boundary(256)];
     let index = state.named(name).ok_or_else(|| unknown_model(state, name))?;
     let model = state.model(index);
@@ -171,6 +181,10 @@ pub(super) fn named(state: &RoutingState, name: &str) -> Result<ModelIndex, Edge
         None if model.task != Task::Realtime => Err(EdgeError::OtherTask { model: model.slug.to_string(), task: model.task }),
         None => Ok(index),
     }
+}
+
+pub(super) fn slug_in(written: &str) -> &str {
+    ModelName::parse(written.strip_prefix("models/").unwrap_or(written)).slug
 }
 
 struct Turn<'a> {
@@ -230,7 +244,7 @@ impl Admissible for Turn<'_> {
         let state = &self.client.state;
         let model = self.demand.model;
         let slug = &state.model(model).slug;
-        if !self.account.restrictions.allows(&state.snapshot, model) {
+        if !self.account.restrictions.allows(&state.snapshot, model, self.client.names.lock().of(model)) {
             return Err(not_allowed(state, &self.account.restrictions, slug));
         }
         if self.account.rules.as_ref().is_some_and(|rules| rules.guardrails.is_some()) {
@@ -290,10 +304,11 @@ impl Admissible for Turn<'_> {
         let turns = self.endpoints().filter(|one| self.may_use(*one)).map(|one| self.most_at(one));
         let (price, tokens) = turns.map(|(invoice, tokens)| (invoice.charge.total, tokens)).max().unwrap_or_default();
         let provider = self.demand.endpoint.map(|endpoint| state.target(endpoint).provider.info.slug.as_str());
-        let model = state.model(self.demand.model);
+        let names = self.client.names.lock().clone();
+        let model = state.model(self.demand.model).as_limited(names.of(self.demand.model));
         if let Some(provider) = provider.filter(|_| self.is_transcription()) {
             let most = micro_dollars(self.account.fee.most(price));
-            let served = ServedBy { model: model.as_limited(), provider };
+            let served = ServedBy { model, provider };
             return Ok(worker
                 .shared
                 .spend

@@ -10,7 +10,7 @@ use tidegate_runtime::paths::parameter;
 use tidegate_wire::voice::{Configuration, VoiceApi};
 use tidegate_wire::{ErrorType, RequestError};
 
-use super::admission::named;
+use super::admission::{named, slug_in};
 use super::sealed;
 use crate::active_config::auth::CLIENT_SECRET_PREFIX as PREFIX;
 use crate::error::EdgeError;
@@ -64,7 +64,8 @@ pub(crate) async fn create(shared: &Shared, connection: &ConnectionInfo, Request
         if let Some(name) = settings.model() {
             let state = shared.state.load();
             let account = principal.resolve(&state.owners);
-            if !account.restrictions.allows(&state.snapshot, named(&state, name)?) {
+            let given = state.given_name(slug_in(name));
+            if !account.restrictions.allows(&state.snapshot, named(&state, name)?, given.as_deref().unwrap_or_default()) {
                 return Err(not_allowed(&state, &account.restrictions, name));
             }
         }

@@ -55,6 +55,7 @@ pub(super) async fn connect(client: &Arc<Client>, arrived: Arrived, mut asked: A
     let shared = &client.worker.shared;
     let admitted = async {
         let model = client.model(&asked.model)?;
+        client.note_name(model, client.only_model.as_deref().unwrap_or(&asked.model));
         let (principal, account) = client.holder()?;
         let resumed = asked.settings.as_mut().map(|settings| Resumption::take(client, &principal, settings)).transpose()?.flatten();
         let gone = || {

@@ -77,6 +77,7 @@ pub(super) async fn admit(
         );
         return Err(RequestError::invalid("session.audio.input.transcription.model", message).into());
     };
+    client.note_name(demand.model, name);
     client.admit(demand, &arrive(&client.worker.shared, Api::Realtime).id).await?;
     *name = client.state.target(endpoint).upstream_model.to_string();
     Ok(Transcription::By(demand))

@@ -187,7 +187,7 @@ impl<'a> History<'a> {
 
     async fn reserve(&mut self, what: &str) {
         let (slug, provider) = if self.random.bool() { ("a/b", None) } else { ("c/d", Some("p")) };
-        let selection = self.limits.select(ForModel { slug, is_free: self.random.bool() }, provider);
+        let selection = self.limits.select(ForModel { slug, name: "", is_free: self.random.bool() }, provider);
         let estimate = self.usage();
         let lifetime = Duration::from_secs(self.random.u64(1..1_200));
         let (id, selection) = self.id(selection);
@@ -207,7 +207,7 @@ impl<'a> History<'a> {
         let lifetime = Duration::from_secs(self.random.u64(60..1_200));
         let slots = self.random.u32(1..5);
         let divisor = self.random.u32(1..9);
-        let selection = self.limits.select(ForModel { slug: "a/b", is_free: true }, None);
+        let selection = self.limits.select(ForModel { slug: "a/b", name: "", is_free: true }, None);
         let (id, selection) = self.id(selection);
         let limits = self.limits.clone();
         let request = SliceRequest { id, limits: &limits, selection, least, want, slots, divisor, lifetime, awaits_totals: false };

@@ -218,11 +218,12 @@ fn split(address: &str) -> Option<(bool, String)> {
 }
 
 /// Sections that come from the control plane instead of the file.
-const FROM_CONTROL: [&str; 12] = [
+const FROM_CONTROL: [&str; 13] = [
     "catalog",
     "catalog_file",
     "providers",
     "models",
+    "names",
     "endpoints",
     "keys",
     "presets",

@@ -285,7 +285,7 @@ impl Validator<'_> {
         match names.models.get(&raw.model) {
             Some(slug) if *slug == raw.model => Some(slug.clone()),
             Some(slug) => {
-                self.error(place, format!("`{}` is an alias", raw.model), format!("write the model's slug, `{slug}`"));
+                self.error(place, format!("`{}` is a name or an alias", raw.model), format!("write the model's slug, `{slug}`"));
                 None
             }
             None => {

@@ -135,7 +135,7 @@ impl Validator<'_> {
                     free.insert(name);
                 }
             }
-            let allowed_models = key.allowed_models.iter().map(|model| names.slug(model).to_owned()).collect();
+            let allowed_models = key.allowed_models.iter().map(|model| names.name_or_slug(model).to_owned()).collect();
             if key.organisation.is_none() && key.workspace.is_none() && !organisations.0.is_empty() {
                 let message = "the key has no organization, so no organization's limits and rules bind it";
                 self.fault(place, message, format!("give it an `organisation`, or `organisation: {NO_ORGANISATION}`"));

@@ -46,7 +46,7 @@ pub(super) struct WrittenLimit {
     spend_total: Option<u64>,
     /// Requests to models that cost nothing, from midnight to midnight.
     free_requests_per_day: Option<u64>,
-    /// Counts only requests for this model, by any name that a request may use for it. Default: all.
+    /// Counts only requests for this model, under all its names, or only those that ask for this name. Default: all.
     model: Option<String>,
     /// Counts only requests that this provider serves. When the limit is reached, they go to another provider. Default: all providers.
     provider: Option<String>,
@@ -147,7 +147,7 @@ impl Validator<'_> {
         if let Some(names) = names {
             if let Some((model, at)) = place.text("model") {
                 self.restricted_model(model, names, at);
-                limit.model = Some(names.slug(model).into());
+                limit.model = Some(names.name_or_slug(model).into());
             }
             if let Some((provider, at)) = place.text("provider")
                 && !names.provider_names.contains(&provider.to_lowercase())
@@ -160,7 +160,7 @@ impl Validator<'_> {
         }
         self.patterns("model", "models", place);
         self.patterns("provider", "providers", place);
-        if limit.fallback.as_ref().is_some_and(|fallback| limit.provider.is_some() || limit.counts_model(fallback)) {
+        if limit.fallback.as_ref().is_some_and(|fallback| limit.provider.is_some() || limit.counts_model(fallback, fallback)) {
             let help = "give the limit `model` or `models` that leave the fallback out, and no provider";
             self.error(place.get("fallback"), "this fallback would never be used", help);
         }

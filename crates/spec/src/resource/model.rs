@@ -6,6 +6,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use smart_default::SmartDefault;
+use tidegate_catalog::openrouter_slug;
 use tidegate_wire_core::{ChatCall, ReadLimits};
 
 use crate::document::Place;
@@ -19,7 +20,7 @@ use crate::value::{As, Convert, Date, Named};
 pub struct ModelConfig {
     /// Display name in model lists. Default: the slug.
     pub name: String,
-    /// Other names of this model, such as `~author/family-latest` or `House Writer`.
+    /// Short for entries of `names` that never move. Model lists leave these out, unless `listed_as` has them.
     pub aliases: Vec<String>,
     /// The names under which model lists show it, in place of its slug. Each is the slug or one of `aliases`.
     pub listed_as: Vec<String>,
@@ -53,6 +54,9 @@ pub struct ModelConfig {
     /// `author/name`.
     #[serde(skip)]
     pub slug: String,
+    /// The entries of `names` that point at it at present.
+    #[serde(skip)]
+    pub names: Vec<String>,
 }
 
 /// Fields of a chat request.
@@ -90,8 +94,19 @@ impl DefaultParameters {
 
 impl ModelConfig {
     /// The names under which model lists show it.
-    pub fn listed_names(&self) -> &[String] {
-        if self.listed_as.is_empty() { std::slice::from_ref(&self.slug) } else { &self.listed_as }
+    pub fn listed_names(&self) -> impl Iterator<Item = &String> {
+        let own = if self.listed_as.is_empty() { std::slice::from_ref(&self.slug) } else { &self.listed_as };
+        own.iter().chain(&self.names)
+    }
+
+    /// Everything besides its slug by which a request can ask for exactly this model.
+    pub fn other_names(&self) -> impl Iterator<Item = &String> + Clone {
+        self.names.iter().chain(&self.aliases)
+    }
+
+    /// Those of [`Self::other_names`] that an operator has given it. OpenRouter's slug only spells the model in another way.
+    pub fn given_names(&self) -> impl Iterator<Item = &String> {
+        self.other_names().filter(|name| openrouter_slug(&self.slug) != Some(name.as_str()))
     }
 
     /// A chat model with every setting at its default.
@@ -201,7 +216,7 @@ impl Validator<'_> {
         }
     }
 
-    /// The slugs of the models of each class.
+    /// The models of each class.
     pub(crate) fn classes(&mut self, classes: &Named<ModelClass>, names: &Names, section: Place<'_>) -> Vec<(String, Vec<String>)> {
         let each = classes.0.iter().map(|(name, class)| {
             self.slug_of(name, "a class", section);

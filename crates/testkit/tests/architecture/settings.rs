@@ -25,6 +25,7 @@ const CONVERTED: &[(&str, &[&str])] = &[
     ("is_preferred", &["preferred_in"]),
     ("keyring", &["sealing"]),
     ("keys", &["jwks"]),
+    ("listed_names", &["listed_as"]),
     ("max_depth", &["json_depth"]),
     ("output_weight", &["output_token_weight"]),
     ("overflow", &["interactive", "standard", "spill"]),

@@ -11,6 +11,7 @@ mod experiments;
 mod guarantees;
 mod guardrails;
 mod levels;
+mod names;
 mod privacy;
 mod quality;
 mod stored;

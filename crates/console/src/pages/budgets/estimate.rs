@@ -180,7 +180,7 @@ impl<'a> Estimate<'a> {
             by.push(Facet::Key);
         }
         if pass.is_restricted {
-            by.extend([Facet::Model, Facet::Provider]);
+            by.extend([Facet::Model, Facet::Provider, Facet::Requested]);
         }
         if pass.of_end_users {
             by.push(Facet::User);
@@ -204,7 +204,7 @@ impl<'a> Estimate<'a> {
             let entry = &self.entries[position];
             let is_of_pass =
                 Pass { of_end_users: pass.of_end_users, ..Pass::of(entry) } == pass && (entry.is_per_user() || !pass.of_end_users);
-            if !is_of_pass || !entry.limit.counts_model(&facets.model) || !entry.limit.counts_provider(&facets.provider) {
+            if !is_of_pass || !entry.limit.counts_model(&facets.model, &facets.requested) || !entry.limit.counts_provider(&facets.provider) {
                 continue;
             }
             let region = (!entry.limit.global).then_some(&facets.region);
@@ -310,13 +310,16 @@ impl Pass {
     }
 }
 
-/// Usage has slugs, and a limit may name models by their aliases and providers by their names.
+/// Usage has slugs and names, and a limit may spell a model as OpenRouter does, and call a provider by its display name.
 fn with_slugs(catalog: &Catalog, limit: &Arc<Limit>) -> Arc<Limit> {
     if limit.model.is_none() && limit.provider.is_none() {
         return Arc::clone(limit);
     }
     let snapshot = &catalog.snapshot;
-    let model = |name: &str| snapshot.model(name).map_or(name, |model| snapshot.models()[model.get()].slug()).to_owned();
+    let model = |name: &str| {
+        let model = snapshot.model(name).filter(|model| !catalog.models.get(snapshot.models()[model.get()].slug()).is_some_and(|info| info.names.iter().any(|given| given == name)));
+        model.map_or(name, |model| snapshot.models()[model.get()].slug()).to_owned()
+    };
     let provider = |name: &str| {
         let found = snapshot
             .providers()

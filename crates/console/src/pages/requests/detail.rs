@@ -157,6 +157,7 @@ fn facts(cx: &Context<'_>, Request { request, record, .. }: &Request, key_name: 
             dt { "Time" } dd { (format::utc(request.created_ms, "%Y-%m-%d %H:%M:%S%.3f")) }
             @if !request.model.is_empty() {
                 dt { "Model" } dd { @if is_known { a href=(cx.link_to("/models", &request.model)) { (request.model) } } @else { (request.model) } }
+                @if let Some(name) = &record.tidegate.requested { dt { "Requested as" } dd { (name) } }
             }
             @for (label, value) in facts.iter().filter(|(_, value)| !value.is_empty()) { dt { (label) } dd { (value) } }
         }

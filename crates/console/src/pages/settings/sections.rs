@@ -4,7 +4,7 @@ use serde_json::Value;
 use tidegate_admin::api::ProviderOutline;
 use tidegate_spec::process::console::Binding;
 use tidegate_spec::resource::{
-    Defaults, EndpointConfig, ExperimentConfig, GuardrailConfig, IssuerConfig, ModelClass, ModelConfig, OrganisationConfig, PoolConfig,
+    Defaults, EndpointConfig, ExperimentConfig, GuardrailConfig, IssuerConfig, ModelClass, ModelConfig, NameConfig, OrganisationConfig, PoolConfig,
     ProviderConfig, WorkspaceConfig,
 };
 use tidegate_spec::schema::of;
@@ -79,12 +79,24 @@ pub(super) const SECTIONS: &[Section] = &[
         name: "models",
         title: "Models",
         noun: "model",
-        about: "The names that clients ask for, with their aliases and fallbacks.",
+        about: "The models that clients ask for, with their fallbacks.",
         kind: "model",
         file_key: "models",
         schema: of::<ModelConfig>,
-        first: &["name", "aliases", "fallbacks", "created", "output_modalities"],
+        first: &["name", "fallbacks", "created", "output_modalities", "aliases"],
         examples: ("acme/chat", &[("created", "2026-11-30")]),
+        ..OTHER
+    },
+    Section {
+        name: "names",
+        title: "Names",
+        noun: "name",
+        about: "Your own names for models. Clients keep a name while it moves to another model.",
+        kind: "name",
+        file_key: "names",
+        schema: of::<NameConfig>,
+        first: &["model", "next.model", "next.from"],
+        examples: ("company/fast", &[("next.from", "2027-03-01")]),
         ..OTHER
     },
     Section {

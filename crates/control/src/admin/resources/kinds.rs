@@ -60,6 +60,7 @@ kinds! {
     Endpoint: resource::EndpointConfig, "an endpoint", "endpoints";
     Preset: resource::JsonObject, "a preset", "presets";
     Class: resource::ModelClass, "a class of models", "classes of models";
+    Name: resource::NameConfig, "a name of a model", "names of models";
     Guardrail: resource::GuardrailConfig, "a guardrail", "guardrails";
     Issuer: resource::IssuerConfig, "an issuer of JWTs", "issuers of JWTs";
     Organisation: resource::OrganisationConfig, "an organization", "organizations";

@@ -292,8 +292,8 @@ impl Account {
         let shared = workspace.into_iter().flat_map(|one| &one.limits).chain(organisation.into_iter().flat_map(|one| &one.limits));
         let mut limits: Vec<Limit> = own.policy.own.limits.iter().cloned().chain(of_person).chain(shared.cloned()).collect();
         for limit in &mut limits {
-            limit.model_slugs = resolved(limit.model.as_deref(), |name| Some(owners.known.resolved(name)));
-            limit.fallback = limit.fallback.as_deref().map(|name| owners.known.resolved(name).into());
+            limit.model_slugs = resolved(limit.model.as_deref(), |name| Some(owners.known.restricted(name)));
+            limit.fallback = limit.fallback.as_deref().map(|name| owners.known.restricted(name).into());
             limit.provider_slugs = resolved(limit.provider.as_deref(), |name| owners.known.provider_slug(name));
         }
         let granted = own.person.zip(workspace).filter(|(person, _)| !person.record.grants.is_empty());

@@ -42,7 +42,7 @@ pub fn find_faults(config: &MeshConfig, facts: &EdgeFacts) -> Findings {
 fn with_discovered<'a>(config: &'a MeshConfig, facts: &EdgeFacts) -> Cow<'a, MeshConfig> {
     let mut whole = Cow::Borrowed(config);
     if !facts.discovered.is_empty() {
-        let mut taken: HashSet<&String> = config.models.iter().flat_map(|model| model.aliases.iter().chain([&model.slug])).collect();
+        let mut taken: HashSet<&String> = config.models.iter().flat_map(|model| model.other_names().chain([&model.slug])).collect();
         for slug in facts.discovered.values().flatten() {
             if taken.insert(slug) {
                 whole.to_mut().models.push(ModelConfig::new(slug));
@@ -279,7 +279,7 @@ impl<'a> Search<'a> {
             return;
         }
         if is_pattern {
-            let help = "a pattern matches whole slugs, such as `openai/gpt-5*`. `GET /v1/models` lists them";
+            let help = "a pattern matches whole slugs, such as `openai/gpt-5*`, and no names. `GET /v1/models` lists them";
             return self.unmatched(path, format!("`{entry}` matches no model"), help.to_owned());
         }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tidegate_pattern::matches_pattern;
 use tidegate_routing::{ModelIndex, Snapshot};
 
-/// Slugs, aliases, classes (`auto/NAME`) and patterns with `*`.
+/// Slugs, names, classes (`auto/NAME`) and patterns with `*`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ModelList(Arc<[String]>);
 
@@ -14,15 +14,18 @@ impl ModelList {
         Self(entries.into())
     }
 
-    /// Its entries, with a slug for each name of a model.
+    /// Its entries, with a slug for each other spelling of a model.
     pub(crate) fn entries(&self) -> &[String] {
         &self.0
     }
 
-    /// Patterns match slugs only: an alias may look like the name of another author's model.
-    pub(crate) fn contains(&self, snapshot: &Snapshot, model: ModelIndex) -> bool {
+    /// Whether it has the model, or the `name` under which that is asked for. Patterns match slugs only: a name may look like the slug of
+    /// another author's model.
+    pub(crate) fn contains(&self, snapshot: &Snapshot, model: ModelIndex, name: &str) -> bool {
         let slug = snapshot.models()[model.get()].slug();
-        self.0.iter().any(|entry| if entry.contains('*') { matches_pattern(entry, slug) } else { snapshot.model(entry) == Some(model) })
+        self.0.iter().any(|entry| {
+            if entry.contains('*') { matches_pattern(entry, slug) } else { entry == slug || (entry == name && !name.is_empty()) }
+        })
     }
 
     /// `class` is `auto/NAME`. A pattern such as `*-mini` is meant for models, so only one that begins with `auto/` matches a class.

@@ -24,7 +24,7 @@ pub struct Restrictions {
 /// The models and providers of an organization or a workspace. Lower levels can only narrow them.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct OwnerPolicy {
-    /// Slugs, aliases, classes and patterns; empty means all.
+    /// Slugs, names, classes and patterns; empty means all.
     pub allowed_models: Vec<String>,
     /// Residency, retention and the other provider preferences.
     pub preferences: Preferences,
@@ -87,26 +87,40 @@ impl Restrictions {
         self.limits_models() || *self.preferences != Preferences::default()
     }
 
-    /// Whether the model is allowed, and has an endpoint that the preferences leave in some service tier.
+    /// Whether the model is allowed under some name, and has an endpoint that the preferences leave in some service tier.
     pub(crate) fn can_reach(&self, snapshot: &Snapshot, model: ModelIndex) -> bool {
         let routes = |tier| {
             let preferences = Arc::clone(&self.preferences);
             let eligible_tiers = TierChoice::resolve(tier, None);
             Plan::new(snapshot, Intent { preferences, eligible_tiers, ..Intent::new(model, Timestamp(u64::MAX), 0) }).is_ok()
         };
-        self.allows(snapshot, model) && [None, Some("flex")].into_iter().any(routes)
+        self.allows_any_name(snapshot, model) && [None, Some("flex")].into_iter().any(routes)
     }
 
-    /// Whether every list has the model.
+    /// Whether every list has the model, or the `name` under which it is asked for. That is empty if it is asked for directly.
     #[inline]
-    #[must_use]
-    pub fn allows(&self, snapshot: &Snapshot, model: ModelIndex) -> bool {
-        self.model_lists.iter().all(|list| list.contains(snapshot, model))
+    pub(crate) fn allows(&self, snapshot: &Snapshot, model: ModelIndex, name: &str) -> bool {
+        self.model_lists.iter().all(|list| list.contains(snapshot, model, name))
     }
 
-    /// The same for a member of `class`. A list that names the class allows its members, but only through the class.
+    /// Whether there is any way to ask for the model. That is enough where the gateway chooses it, as for a fallback.
+    #[must_use]
+    pub fn allows_any_name(&self, snapshot: &Snapshot, model: ModelIndex) -> bool {
+        self.allows(snapshot, model, "") || snapshot.models()[model.get()].aliases().iter().any(|name| self.allows(snapshot, model, name))
+    }
+
+    /// What to ask for to get the model: its slug, or else its allowed names.
+    pub fn usable_names<'s>(&self, snapshot: &'s Snapshot, model: ModelIndex) -> Vec<&'s str> {
+        let facts = &snapshot.models()[model.get()];
+        if self.allows(snapshot, model, "") {
+            return vec![facts.slug()];
+        }
+        facts.aliases().iter().map(String::as_str).filter(|name| self.allows(snapshot, model, name)).collect()
+    }
+
+    /// Whether a member of `class` is allowed. A list that names the class allows its members, but only through the class.
     pub(crate) fn allows_in_class(&self, snapshot: &Snapshot, model: ModelIndex, class: &str) -> bool {
-        self.model_lists.iter().all(|list| list.contains_class(class) || list.contains(snapshot, model))
+        self.model_lists.iter().all(|list| list.contains_class(class) || list.contains(snapshot, model, ""))
     }
 
     /// The entries of each level's list of models.

@@ -28,7 +28,7 @@ use crate::net::upstream::Origin;
 /// # Errors
 /// Everything that is wrong with the configuration.
 pub fn check(config: &MeshConfig) -> Result<(), Vec<StateProblem>> {
-    Compiled::of(&mut Cow::Borrowed(config), None).map(drop)
+    Compiled::of(&mut Cow::Borrowed(config), None, tidegate_runtime::Clock::start().unix_seconds()).map(drop)
 }
 
 impl RoutingState {
@@ -36,10 +36,11 @@ impl RoutingState {
     pub(crate) fn build(mut config: MeshConfig, previous: Option<&RoutingState>, metrics: &Metrics) -> Result<Self, Vec<StateProblem>> {
         let now = tidegate_runtime::Clock::start().unix_seconds();
         let next_prices_at = config.endpoints.iter_mut().filter_map(|endpoint| endpoint.advance_prices(now)).min();
-        let will_change = next_prices_at.is_some() || config.providers.iter().any(|provider| provider.server.is_some());
+        let next_change_at = next_prices_at.into_iter().chain(config.next_move_after(now)).min();
+        let will_change = next_change_at.is_some() || config.providers.iter().any(|provider| provider.server.is_some());
         let declared = will_change.then(|| Box::new(config.clone()));
         let mut config = Cow::Owned(config);
-        let Compiled { origins, providers, credentials, snapshot, quirks, owners, services } = Compiled::of(&mut config, previous)?;
+        let Compiled { origins, providers, credentials, snapshot, quirks, owners, services } = Compiled::of(&mut config, previous, now)?;
         let mut config = config.into_owned();
         let models = std::mem::take(&mut config.models);
         let models = ModelFacts::all(models, &config, metrics);
@@ -64,7 +65,8 @@ impl RoutingState {
         let issuers = Issuers::of(&config.issuers, previous.and_then(|previous| previous.issuers.as_ref()));
         let mut credential_ids = Vec::new();
         for provider in &config.providers {
-            credential_ids.extend(provider.credentials.iter().map(|credential| format!("{}/{}", provider.info.slug, credential.name).into()));
+            credential_ids
+                .extend(provider.credentials.iter().map(|credential| format!("{}/{}", provider.info.slug, credential.name).into()));
         }
         let state = Self {
             experiments: Vec::new(),
@@ -81,7 +83,7 @@ impl RoutingState {
             providers,
             servers,
             declared,
-            next_prices_at,
+            next_change_at,
             targets,
             credentials,
             credential_ids,
@@ -110,7 +112,7 @@ struct Compiled {
 
 impl Compiled {
     /// Adds the models and endpoints that the servers of `previous` have discovered to `config`.
-    fn of(config: &mut Cow<'_, MeshConfig>, previous: Option<&RoutingState>) -> Result<Self, Vec<StateProblem>> {
+    fn of(config: &mut Cow<'_, MeshConfig>, previous: Option<&RoutingState>, now: u64) -> Result<Self, Vec<StateProblem>> {
         let mut problems = Vec::new();
         let mut origins = HashMap::new();
         let mut providers = HashMap::new();
@@ -147,6 +149,9 @@ impl Compiled {
         servers.sort_by_key(|(slug, _)| *slug);
         for (slug, server) in servers {
             server.add_to(config.to_mut(), slug);
+        }
+        if !config.policies.names.is_empty() {
+            config.to_mut().attach_names(now);
         }
         let quirks = quirks_of(config);
         let snapshot = Snapshot::build(spec_of(config, &quirks)).map_err(|errors| {

@@ -52,9 +52,9 @@ impl ModelFacts {
         self.task == task && !self.is_retired
     }
 
-    /// As limits see it.
-    pub(crate) fn as_limited(&self) -> ForModel<'_> {
-        ForModel { slug: &self.slug, is_free: self.ceiling.free }
+    /// As limits see it, for a request that has asked for it by `name`.
+    pub(crate) fn as_limited<'a>(&'a self, name: &'a str) -> ForModel<'a> {
+        ForModel { slug: &self.slug, name, is_free: self.ceiling.free }
     }
 }
 

@@ -60,6 +60,12 @@ impl RoutingState {
         self.owners.known.model(name)
     }
 
+    /// `written`, if it is a name that the operator has given to a model.
+    #[inline]
+    pub(crate) fn given_name(&self, written: &str) -> Option<Arc<str>> {
+        self.owners.known.given(written).cloned()
+    }
+
     /// Like [`RoutingState::resolve`], without the guess for a new model.
     pub(crate) fn listed(&self, name: &str) -> Option<ModelIndex> {
         let resolved = || self.resolve(name).filter(|(_, version)| !version.as_ref().is_some_and(VendorName::is_new_model));

@@ -48,7 +48,7 @@ pub(super) fn spec_of(config: &MeshConfig, quirks: &[Arc<Quirks>]) -> SnapshotSp
     });
     let models = config.models.iter().map(|model| ModelSpec {
         slug: model.slug.clone(),
-        aliases: model.aliases.clone(),
+        aliases: model.other_names().cloned().collect(),
         distillable: model.distillable,
         first_token_timeout: model.first_token_timeout,
     });

@@ -98,7 +98,7 @@ pub(super) fn embedding_models(reading: &Reading<'_>) -> Result<Reply, EdgeError
 
 /// How many models there are, with the same filters.
 pub(super) fn count(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
-    Ok(json_response(&Data { data: Count { count: by_listed_name(admitted(reading)?).len() } }))
+    Ok(json_response(&Data { data: Count { count: by_listed_name(reading, admitted(reading)?).len() } }))
 }
 
 /// The models that the calling key can use: allowed to it, and with an endpoint that its policies leave.
@@ -150,7 +150,7 @@ fn admitted_by<'a>(reading: &Reading<'a>, filter: &Filter) -> Vec<(ModelIndex, &
 fn list<'a>(reading: &Reading<'a>, mut found: Vec<(ModelIndex, &'a ModelFacts)>) -> ModelList<'a> {
     let query = &reading.query;
     sort(&mut found, query.get("sort").as_deref(), reading);
-    let found = by_listed_name(found);
+    let found = by_listed_name(reading, found);
     let total = found.len();
     let number = |name| query.get(name).and_then(|text| text.parse::<usize>().ok());
     let offset = number("offset");
@@ -179,14 +179,24 @@ pub(super) struct Shown<'m> {
     pub(super) name: &'m str,
 }
 
-pub(super) fn by_listed_name(found: Vec<(ModelIndex, &ModelFacts)>) -> Vec<Shown<'_>> {
-    found.into_iter().flat_map(|(index, model)| model.config.listed_names().iter().map(move |name| Shown { index, model, name })).collect()
+/// A client that may use only some names of a model sees those.
+pub(super) fn by_listed_name<'a>(reading: &Reading<'a>, found: Vec<(ModelIndex, &'a ModelFacts)>) -> Vec<Shown<'a>> {
+    let snapshot = &reading.state.snapshot;
+    let mut shown = Vec::new();
+    for (index, model) in found {
+        let names = match &reading.restrictions {
+            Some(restrictions) if !restrictions.allows(snapshot, index, "") => restrictions.usable_names(snapshot, index),
+            Some(_) | None => model.config.listed_names().map(String::as_str).collect(),
+        };
+        shown.extend(names.into_iter().map(|name| Shown { index, model, name }));
+    }
+    shown
 }
 
 /// Under the name that was `asked` for if that is listed, or else under its slug.
 pub(super) fn shown_as<'m>(state: &'m RoutingState, index: ModelIndex, asked: &str) -> Shown<'m> {
     let model = state.model(index);
-    let name = model.config.listed_as.iter().find(|name| *name == asked).unwrap_or(&model.config.slug);
+    let name = model.config.listed_names().find(|name| *name == asked).unwrap_or(&model.config.slug);
     Shown { index, model, name }
 }
 
@@ -195,9 +205,9 @@ fn describe_as<'a>(reading: &Reading<'a>, shown: Shown<'a>) -> Model<'a> {
     Model { id: name, name: display_name(model, name), ..describe(reading, index, model) }
 }
 
-/// Chat interfaces show this, so a model without a name of its own has the listed one.
+/// Chat interfaces show this, so an entry of `names`, and a model without a display name, have the listed one.
 pub(super) fn display_name<'m>(model: &'m ModelFacts, listed: &'m str) -> &'m str {
-    if model.config.name == model.config.slug { listed } else { &model.config.name }
+    if model.config.name == model.config.slug || model.config.names.iter().any(|name| name == listed) { listed } else { &model.config.name }
 }
 
 /// One model under its slug.

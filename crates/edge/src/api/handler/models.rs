@@ -62,7 +62,7 @@ pub(super) fn one(reading: &Reading<'_>) -> Result<Reply, EdgeError> {
 
 /// The models that can be called; the catalog also has retired ones.
 fn served<'a>(reading: &Reading<'a>) -> Result<Vec<Shown<'a>>, EdgeError> {
-    Ok(by_listed_name(catalog::admitted(reading)?.into_iter().filter(|(_, model)| !model.is_retired).collect()))
+    Ok(by_listed_name(reading, catalog::admitted(reading)?.into_iter().filter(|(_, model)| !model.is_retired).collect()))
 }
 
 fn googles_list(reading: &Reading<'_>) -> Result<Value, EdgeError> {

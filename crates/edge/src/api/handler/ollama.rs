@@ -37,7 +37,7 @@ pub(super) async fn respond(operation: Operation, reading: &Reading<'_>, body: R
 fn served<'a>(reading: &Reading<'a>) -> Result<Vec<Shown<'a>>, EdgeError> {
     let usable =
         catalog::of_any_output(reading)?.into_iter().filter(|(_, model)| model.serves(Task::Converse) || model.serves(Task::Embed));
-    Ok(by_listed_name(usable.collect()))
+    Ok(by_listed_name(reading, usable.collect()))
 }
 
 fn listed(shown: Shown<'_>) -> Value {

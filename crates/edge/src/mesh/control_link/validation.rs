@@ -209,6 +209,7 @@ fn usable(config: &MeshConfig) -> Result<(), Rejection> {
     let defaults = &config.defaults;
     if let Some(model) = defaults.model.as_deref().map(|model| ModelName::parse(model).slug)
         && !config.providers.iter().any(|provider| provider.may_discover(model))
+        && !config.policies.names.iter().any(|name| name.name == model)
         && !config.models.iter().any(|known| known.slug == model || known.aliases.iter().any(|alias| alias == model))
     {
         return reject(Kind::Defaults, "mesh", format!("the default model `{model}` does not exist"));

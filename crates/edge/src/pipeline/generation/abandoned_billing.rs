@@ -189,6 +189,7 @@ impl Generation {
             },
             session_id: Some(own.arrived.id.to_string()),
             user: own.user.clone().filter(|_| is_clients),
+            names: own.names.clone(),
             is_internal: true,
             retention: own.retention,
             route_price: own.route_price,

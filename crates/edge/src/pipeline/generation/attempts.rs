@@ -112,8 +112,8 @@ impl Generation {
     pub(crate) async fn reserve_attempt(&mut self) -> Result<(), Box<Rejected>> {
         let (Some(current), Some(limits)) = (&mut self.current, self.admission.held.by_attempt()) else { return Ok(()) };
         let target = self.context.state.target(current.plan.endpoint);
-        let model = self.context.state.model(self.context.state.endpoint(current.plan.endpoint).model());
-        let served = ServedBy { model: model.as_limited(), provider: &target.provider.info.slug };
+        let model = self.context.state.endpoint(current.plan.endpoint).model();
+        let served = ServedBy { model: self.context.limited(model), provider: &target.provider.info.slug };
         let quotas = &self.worker.shared.spend.quotas;
         let number = current.plan.number;
         let reserved = quotas.reserve_attempt(limits, &self.context.principal, served, number, &mut self.held_by_last).await;

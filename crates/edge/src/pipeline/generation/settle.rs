@@ -187,7 +187,7 @@ impl Generation {
     /// The budgets of an end user that count this request. The totals have no other way to restore them.
     fn end_user_budgets(&self) -> Vec<BudgetMark> {
         let of_attempt = self.current.as_ref().and_then(|current| current.held.as_deref()).or(self.held_by_last.as_deref());
-        let served = serving_attempt(&self.attempts).map(|note| &*self.context.state.target(note.plan.endpoint).model);
+        let served = serving_attempt(&self.attempts).map(|note| self.context.limited(note.plan.model));
         let of = |held: &ReservationGuard| held.end_user_budgets(&self.worker.shared.spend.ledger, served, self.context.arrived.created_ms);
         let mut marks = of(&self.admission.held);
         marks.extend(of_attempt.into_iter().flat_map(of));
@@ -205,8 +205,8 @@ impl Generation {
             micro_dollars: micro_dollars(bill.toll.charged),
         };
         let last = self.admission.held.by_attempt().and_then(|_| serving_attempt(&self.attempts));
-        let served = last.map(|note| Arc::clone(&self.context.state.target(note.plan.endpoint).model));
-        let owed = [self.admission.held.settle(used, served.as_deref()), self.settle_attempt(used)];
+        let served = last.map(|note| self.context.limited(note.plan.model));
+        let owed = [self.admission.held.settle(used, served), self.settle_attempt(used)];
         if owed.iter().any(Option::is_some) {
             self.context.principal.ended_at.store(self.worker.shared.clock.unix_micros(), Ordering::Relaxed);
         }

@@ -91,10 +91,11 @@ fn main_model<'a>(call: &'a Call, state: &'a RoutingState) -> Result<Option<&'a 
 }
 
 /// Appends the configured fallbacks of the first model, as far as the key may use them.
-fn add_fallbacks(models: &mut Models, policy: &EffectivePolicy, state: &RoutingState) {
+fn add_fallbacks(models: &mut Models, policy: &mut EffectivePolicy, state: &RoutingState) {
     let of_first = state.config.policies.fallbacks.iter().find(|(slug, _)| **slug == *state.model(models[0]).slug);
     for model in of_first.into_iter().flat_map(|(_, slugs)| slugs).filter_map(|slug| state.snapshot.model(slug)) {
-        if !models.contains(&model) && policy.allows(state, model) && state.model(model).serves(Task::Converse) {
+        if !models.contains(&model) && policy.may_get(state, model) && state.model(model).serves(Task::Converse) {
+            policy.names.pass_on(models[0], model);
             models.push(model);
         }
     }
@@ -129,8 +130,9 @@ fn models_of(
             });
         };
         let model = state.model(index);
-        if !policy.allows(state, index) {
-            return Err(not_allowed(state, &policy.restrictions, &model.slug));
+        let given = state.given_name(name.slug);
+        if !policy.restrictions.allows(&state.snapshot, index, given.as_deref().unwrap_or_default()) {
+            return Err(not_allowed(state, &policy.restrictions, given.as_deref().unwrap_or(&model.slug)));
         }
         if model.is_retired
             && let Some(successor) = &model.config.successor
@@ -143,6 +145,7 @@ fn models_of(
         sort = sort.or(name.sort);
         if !found.contains(&index) {
             found.push(index);
+            policy.names.set(index, given);
             policy.vendor_names.extend(vendor_name);
         } else if let Some(new) = policy.vendor_names.iter_mut().find(|name| name.is_new_model() && *name.model == *model.slug)
             && !vendor_name.is_some_and(|name| name.is_new_model())

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tidegate_quota::{ForModel, RejectionKind};
+use tidegate_quota::{Bucket, ForModel, Limit, RejectionKind};
 use tidegate_routing::ModelIndex;
 use tidegate_wire::Task;
 
@@ -52,8 +52,9 @@ fn limit_output(request: &mut ModelRequest<'_>, tokens: u32) -> Result<(), EdgeE
 
 /// For a request that calls no model. Limits of the first model count it, if it has one.
 pub(crate) async fn without_usage(request: &ModelRequest<'_>) -> Result<ReservationGuard, EdgeError> {
-    let ModelRequest { worker, state, principal, account, arrived, models, .. } = request;
-    let model = models.first().map_or(ForModel { slug: "", is_free: false }, |model| state.model(*model).as_limited());
+    let ModelRequest { worker, state, principal, account, arrived, models, policy, .. } = request;
+    let none = ForModel { slug: "", name: "", is_free: false };
+    let model = models.first().map_or(none, |model| state.model(*model).as_limited(policy.names.of(*model)));
     Ok(worker.shared.spend.quotas.reserve_request(principal, account, model, &arrived.id).await?)
 }
 
@@ -73,6 +74,7 @@ pub(super) fn demand<'a>(request: &'a ModelRequest<'_>, round: u8) -> Demand<'a>
         account,
         call,
         models,
+        names: &request.policy.names,
         prompt_tokens: call.prompt_tokens_estimate(),
         max_output: request.policy.paid_output.or(call.max_output()),
         forecast: &request.forecast,
@@ -96,7 +98,7 @@ fn max_wait(request: &ModelRequest<'_>) -> Duration {
 /// Any other limit rejects the request.
 async fn with_other_models(request: &mut ModelRequest<'_>, mut rejected: Box<Rejected>) -> Result<ReservationGuard, Box<Rejected>> {
     let state = Arc::clone(&request.state);
-    let mut full = Vec::new();
+    let mut full: Vec<Arc<Bucket>> = Vec::new();
     let asked = &state.model(request.models[0]).slug;
     let is_free = |model: &ModelIndex| state.model(*model).ceiling.free;
     if rejected.rejection.kind == RejectionKind::Funds && is_free(&request.models[0]) && !request.models.iter().all(is_free) {
@@ -110,13 +112,10 @@ async fn with_other_models(request: &mut ModelRequest<'_>, mut rejected: Box<Rej
     for round in 1..=MAX_ROUNDS {
         let bucket = rejected.rejection.bucket.clone().filter(|bucket| bucket.limit.model.is_some());
         let Some(bucket) = bucket.filter(|_| !matches!(rejected.rejection.kind, RejectionKind::Unavailable(_))) else { break };
-        let fallback = bucket.limit.fallback.as_deref().and_then(|slug| state.snapshot.model(slug)).filter(|model| {
-            let is_usable = request.call.api().task() == Task::Converse && state.model(*model).serves(Task::Converse);
-            is_usable && request.policy.can_reach(&state, *model) && !request.models.contains(model)
-        });
-        full.push(Arc::clone(&bucket));
-        request.models.extend(fallback);
-        request.models.retain(|model| !full.iter().any(|bucket| bucket.limit.counts_model(&state.model(*model).slug)));
+        add_fallback(request, &bucket.limit);
+        full.push(bucket);
+        let names = &request.policy.names;
+        request.models.retain(|model| !full.iter().any(|bucket| bucket.limit.counts_model(&state.model(*model).slug, names.of(*model))));
         let Some(next) = request.models.first().map(|model| &state.model(*model).slug) else { break };
         forecast(request);
         let reserved = request.worker.shared.spend.quotas.reserve(&demand(request, round)).await;
@@ -133,6 +132,20 @@ async fn with_other_models(request: &mut ModelRequest<'_>, mut rejected: Box<Rej
         }
     }
     Err(rejected)
+}
+
+/// The fallback serves under the name that the request has asked for, unless the limit is that name's.
+fn add_fallback(ModelRequest { state, call, policy, models, .. }: &mut ModelRequest<'_>, limit: &Limit) {
+    let (Task::Converse, Some(written)) = (call.api().task(), limit.fallback.as_deref()) else { return };
+    let Some(model) = state.snapshot.model(written) else { return };
+    if !state.model(model).serves(Task::Converse) || !policy.can_reach(state, model) {
+        return;
+    }
+    let asked = policy.names.get(models[0]).filter(|name| !limit.counts_model("", name)).cloned();
+    policy.names.set(model, asked.or_else(|| state.given_name(written)));
+    if !models.contains(&model) {
+        models.push(model);
+    }
 }
 
 /// Each round may be a call to the quota store.

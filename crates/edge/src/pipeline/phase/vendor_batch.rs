@@ -58,7 +58,7 @@ pub(crate) async fn encode(worker: &Arc<Worker>, line: &BatchLine, http: (Arrive
     let (path, body) = vendor_batch::encode(&worker.shared, &state, &ask, &attempt)?;
     let endpoint = state.target(attempt.endpoint).id;
     let credential = state.credential_name(attempt.credential).to_string();
-    let terms = Some(Terms::of(&state, attempt.endpoint, attempt.credential, defaults));
+    let terms = Some(Terms::of(&state, attempt.endpoint, attempt.credential, defaults, ask.policy.names.of(attempt.model)));
     Ok(Some(Encoded { destination: Destination { endpoint, credential, path, terms }, body, highest_cost }))
 }
 
@@ -88,13 +88,14 @@ pub(crate) async fn collect(
     worker: &Arc<Worker>,
     line: &BatchLine,
     http: (Arrived, Request),
-    &Agreed { endpoint, credential, .. }: &Agreed,
+    &Agreed { endpoint, credential, ref name, .. }: &Agreed,
     body: Bytes,
 ) -> Result<Reply, EdgeError> {
     let (arrived, http) = http;
     let mut request = read::run(worker, Sender::Batch(line), arrived, http, Purpose::Generate).await?;
     let model = request.state.endpoint(endpoint).model();
     request.models = SmallVec::from([model]);
+    request.policy.names.set(model, name.clone());
     request.hints.is_native_batch = true;
     let mut served = Served { request, endpoint };
     let (held, rejection) = match admit(&mut served).await {
@@ -159,9 +160,10 @@ impl Admissible for Served<'_> {
 
     /// Reserves nothing, so that the cost is settled with the budgets. One that is spent learns of it from the ledger.
     async fn reserve(&mut self) -> Result<ReservationGuard, EdgeError> {
-        let ModelRequest { worker, state, principal, account, arrived, models, .. } = &self.request;
+        let ModelRequest { worker, state, principal, account, arrived, models, policy, .. } = &self.request;
         let quotas = &worker.shared.spend.quotas;
-        let served = ServedBy { model: state.model(models[0]).as_limited(), provider: &state.target(self.endpoint).provider.info.slug };
+        let model = state.model(models[0]).as_limited(policy.names.of(models[0]));
+        let served = ServedBy { model, provider: &state.target(self.endpoint).provider.info.slug };
         let held = quotas.reserve_spend(principal, account, served, request_id(&arrived.id), Duration::ZERO, 0).await;
         Ok(held.unwrap_or_else(|_| ReservationGuard::nothing(quotas)))
     }

@@ -471,7 +471,7 @@ fn beginning<T>(opening: &Opening, tell: impl FnOnce(&Beginning<'_>) -> T) -> T 
         http_referer: context.hints.referer.as_deref().unwrap_or_default(),
         api: context.arrived.api.as_str(),
         tags: context.hints.tags.as_deref().unwrap_or_default(),
-        requested: "",
+        requested: context.recorded_name(context.model),
         month: "",
         end_user_budgets: &opening.end_user_budgets,
     })
@@ -539,7 +539,7 @@ fn delivered(open: &Open) -> Option<DeliveredEntry> {
         upstream_cost: Some(bill.upstream.into()),
         own_key,
         credential: opening.context.recorded_credential(seen.credential, true).map(ToString::to_string).unwrap_or_default(),
-        requested: String::new(),
+        requested: opening.context.recorded_name(opening.context.state.endpoint(seen.endpoint).model()).to_owned(),
     })
 }
 

@@ -17,6 +17,7 @@ pub(crate) struct ByAttempt {
     limits: Arc<LimitSet>,
     /// The model for which the request itself has a reservation, and whether it counts as a request to a free model.
     asked: Arc<str>,
+    name: Box<str>,
     is_free: bool,
     estimate: Estimate,
     id: Ulid,
@@ -29,7 +30,19 @@ impl ByAttempt {
         let limits = Arc::clone(limits);
         // The request has had its turn.
         estimate.terms.basis = Basis::Likely;
-        Box::new(Self { limits, asked: asked.slug.into(), is_free: asked.is_free, estimate, id: demand.id, lifetime })
+        Box::new(Self {
+            limits,
+            asked: asked.slug.into(),
+            name: asked.name.into(),
+            is_free: asked.is_free,
+            estimate,
+            id: demand.id,
+            lifetime,
+        })
+    }
+
+    fn asked(&self) -> ForModel<'_> {
+        ForModel { slug: &self.asked, name: &self.name, is_free: self.is_free }
     }
 
     pub(super) fn cost_at_most(&mut self, micro_dollars: u64) {
@@ -48,8 +61,7 @@ impl Quotas {
         number: u8,
         last: &mut Option<Box<ReservationGuard>>,
     ) -> Result<Option<Box<ReservationGuard>>, Box<Rejected>> {
-        let asked = ForModel { slug: &of.asked, is_free: of.is_free };
-        let selection = of.limits.select_attempt(asked, served.model, served.provider);
+        let selection = of.limits.select_attempt(of.asked(), served.model, served.provider);
         if selection.is_empty() {
             return Ok(None);
         }
@@ -66,7 +78,7 @@ impl Quotas {
         principal: &Principal,
         number: u8,
     ) -> Result<ReservationGuard, Box<Rejected>> {
-        let selection = of.limits.select_spend(ForModel { slug: &of.asked, is_free: of.is_free }, None);
+        let selection = of.limits.select_spend(of.asked(), None);
         if selection.is_empty() {
             return Ok(ReservationGuard::nothing(self));
         }

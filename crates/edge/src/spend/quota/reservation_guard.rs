@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use tidegate_ledger::{BudgetMark, Period};
-use tidegate_quota::{Reservation, Usage, Window};
+use tidegate_quota::{ForModel, Reservation, Usage, Window};
 
 use super::{ByAttempt, Demand, Estimate, ONE_REQUEST, Quotas};
 use crate::earned::Running;
@@ -69,12 +69,12 @@ impl ReservationGuard {
     }
 
     /// The budgets of an end user that count a request of `created_ms`, if this model has `served` it.
-    pub(crate) fn end_user_budgets(&self, ledger: &Ledger, served: Option<&str>, created_ms: u64) -> Vec<BudgetMark> {
+    pub(crate) fn end_user_budgets(&self, ledger: &Ledger, served: Option<ForModel<'_>>, created_ms: u64) -> Vec<BudgetMark> {
         let mut marks = Vec::new();
         for entry in self.reservation.iter().flat_map(|reservation| &reservation.entries) {
             if let Some(period) = entry.period
                 && entry.bucket.is_of_end_user()
-                && served.is_none_or(|model| entry.bucket.limit.counts_model(model))
+                && served.is_none_or(|model| entry.bucket.limit.counts_model(model.slug, model.name))
                 && let Some(name) = ledger.totals().budget_name(&entry.bucket.key)
             {
                 let at_ms = if period.window == Window::Total { created_ms } else { period.start / 1_000 };
@@ -112,13 +112,13 @@ impl ReservationGuard {
 
     /// Settles the reservation with what was `used`. Limits of other models than the one that `served` do not count it; `None` where only the
     /// model asked for can have served. Returns the pending settlement if it must wait for the record to be written.
-    pub(crate) fn settle(&mut self, used: Usage, served: Option<&str>) -> Option<PendingSettlement> {
+    pub(crate) fn settle(&mut self, used: Usage, served: Option<ForModel<'_>>) -> Option<PendingSettlement> {
         for running in self.running.iter_mut().filter_map(Option::take) {
             running.end(&used);
         }
         let mut reservation = self.reservation.take()?;
         if let Some(model) = served {
-            reservation.served_by(model);
+            reservation.served_by(model.slug, model.name);
         }
         self.quotas.settle(reservation, used)
     }

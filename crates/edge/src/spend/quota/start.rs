@@ -424,6 +424,8 @@ struct Counted<'a> {
     is_marked: bool,
     /// The providers that it counts, as records call them; `None` for all.
     providers: Option<Vec<&'a str>>,
+    /// The slugs of the models at which its names point.
+    named: Vec<&'a str>,
     /// The free models, when the budget counts requests to them and no money.
     free: Option<HashSet<&'a str>>,
     bound: Bound,
@@ -440,6 +442,7 @@ impl<'a> Counted<'a> {
             limit,
             is_marked,
             providers: limit.provider.as_deref().map(|group| counted.map(|one| one.info.name.as_str()).chain([group]).collect()),
+            named: limit.model.iter().flat_map(|group| group.split(',')).filter_map(|name| Some(&*state.model(state.snapshot.model(name)?).slug)).collect(),
             free: (!limit.dimension.is_spend()).then(free),
             bound: spent.bound,
         }
@@ -448,7 +451,7 @@ impl<'a> Counted<'a> {
     /// Asks for the rows that it needs of a span.
     fn question(&self, filter: &Filter, (first, last): Span) -> UsageQuestion {
         let is_everything = self.is_marked || (self.limit.model.is_none() && self.providers.is_none() && self.free.is_none());
-        let by: &[Facet] = if is_everything { &[] } else { &[Facet::Model, Facet::Provider] };
+        let by: &[Facet] = if is_everything { &[] } else { &[Facet::Model, Facet::Provider, Facet::Requested, Facet::Credential] };
         UsageQuestion::new(first.into(), &Filter { from: first.number(), until: last.number() + 1, ..filter.clone() }, by).summed()
     }
 
@@ -465,7 +468,9 @@ impl<'a> Counted<'a> {
 
     fn wants(&self, row: &Row) -> bool {
         let facets = &row.facets;
-        self.limit.counts_model(&facets.model)
+        // Totals from before feature level 8 have neither credentials nor names. Then a name has spent all that its model has.
+        let is_unnamed = facets.credential.is_empty() && facets.requested.is_empty();
+        (self.limit.counts_model(&facets.model, &facets.requested) || (is_unnamed && self.named.contains(&&*facets.model)))
             && self.providers.as_ref().is_none_or(|names| names.contains(&&*facets.provider))
             && self.free.as_ref().is_none_or(|free| free.contains(&*facets.model))
     }

@@ -114,7 +114,7 @@ async fn limits_apply_to_their_model_and_provider_only() {
     let of_provider = Limit { provider: Some("p".into()), ..Limit::new(Scope::Key, Dimension::RequestsPerMinute, 6) };
     let limits = set(&[of_model, of_provider, Limit::new(Scope::Key, Dimension::RequestsPerMinute, 600)]);
     let count = |selection| limits.buckets(selection).count();
-    let [ab, cd] = ["a/b", "c/d"].map(|slug| ForModel { slug, is_free: false });
+    let [ab, cd] = ["a/b", "c/d"].map(|slug| ForModel { slug, name: "", is_free: false });
     assert_eq!(count(limits.select(ab, None)), 2);
     assert_eq!(count(limits.select(ab, Some("p"))), 3);
     assert_eq!(count(limits.select(cd, Some("q"))), 1);
@@ -130,7 +130,7 @@ fn a_limit_of_free_models_counts_each_request_to_one_once() {
     assert!(limits.tells_models_apart());
     let counted = |selection| limits.buckets(selection).map(|bucket| bucket.limit.amount).collect::<Vec<_>>();
     let nothing: [u64; 0] = [];
-    let model = |slug, is_free| ForModel { slug, is_free };
+    let model = |slug, is_free| ForModel { slug, name: "", is_free };
     assert_eq!(counted(limits.select(model("a/free", true), None)), [50, 5]);
     assert_eq!(counted(limits.select(model("c/paid", false), None)), nothing, "it costs nothing of a limit that does not count it");
     // All of the client's models are free: the request was counted, whoever serves it; a limit of the other one is not asked before.

@@ -48,6 +48,7 @@ pub fn inspect(kind: Kind, body: &[u8]) -> Inspection {
         | Kind::Endpoint
         | Kind::Preset
         | Kind::Class
+        | Kind::Name
         | Kind::Experiment
         | Kind::Pool
         | Kind::Guardrail

@@ -8,7 +8,7 @@ use tidegate_testkit::raw::RawUpstream;
 use super::{CHAT, World, chat, until, with};
 
 /// Sends the request until it is rejected, and returns how often it was served.
-async fn until_spent(client: &TestClient, request: &Value) -> usize {
+pub(super) async fn until_spent(client: &TestClient, request: &Value) -> usize {
     for served in 0..100 {
         if client.post(CHAT, request).await.status == 402 {
             return served;

@@ -1,5 +1,6 @@
 //! What this release changes for a file that the previous one has served, besides what is an error or a warning in it.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 
 use tidegate_admin::words;
@@ -43,6 +44,10 @@ pub(super) fn notes(config: &Config, faults: &[Fault], is_applied: bool) -> Vec<
     if has_default_budgets(mesh) {
         notes.push("all regions and edges of a mesh share each budget from its next period on, unless it has `global: false`".to_owned());
     }
+    let aliases = restricting_aliases(mesh);
+    if !aliases.is_empty() {
+        notes.push(format!("limits and `allowed_models` with {} now cover that name alone, not its model", words::list(&aliases, SHOWN)));
+    }
     notes.extend(price_notes(mesh));
     let reordered = reordered_models(mesh);
     if !reordered.is_empty() {
@@ -57,6 +62,22 @@ pub(super) fn notes(config: &Config, faults: &[Fault], is_applied: bool) -> Vec<
         notes.push(PERSONAL_KEYS.to_owned());
     }
     notes
+}
+
+/// The aliases that limits and lists of allowed models have.
+fn restricting_aliases(mesh: &MeshConfig) -> Vec<&str> {
+    let of_mappings = mesh.issuers.iter().flat_map(|issuer| &issuer.mappings).map(|one| (&one.policy.allowed_models, &one.policy.limits));
+    let mut levels: Vec<_> = of_mappings.collect();
+    levels.extend(mesh.organisations.iter().map(|one| (&one.allowed_models, &one.limits)));
+    levels.extend(mesh.workspaces.iter().map(|one| (&one.allowed_models, &one.limits)));
+    levels.extend(mesh.keys.iter().map(|one| (&one.allowed_models, &one.limits)));
+    let mut entries = HashSet::new();
+    for (allowed, limits) in levels {
+        entries.extend(allowed.iter().map(String::as_str));
+        entries.extend(limits.iter().filter_map(|limit| limit.model.as_deref()).flat_map(|group| group.split(',')));
+    }
+    let aliases = mesh.models.iter().flat_map(|model| model.given_names().filter(|name| model.aliases.contains(name)));
+    aliases.map(String::as_str).filter(|alias| entries.contains(alias)).collect()
 }
 
 fn price_notes(mesh: &MeshConfig) -> Vec<String> {

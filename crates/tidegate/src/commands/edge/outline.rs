@@ -28,7 +28,7 @@ pub(super) struct Outline {
 /// The part that a reload replaces.
 pub(super) struct MeshOutline {
     /// Sections of named entries.
-    pub(super) sections: [(&'static str, EntryDigests); 13],
+    pub(super) sections: [(&'static str, EntryDigests); 14],
     /// Sections that are one value each.
     pub(super) whole: [(&'static str, Hash); 4],
     /// The keys that are served, by the digest of each.
@@ -102,6 +102,7 @@ impl MeshOutline {
                 ("services", services.map(|provider| (provider.info.slug.as_str().into(), meaning_of(provider))).collect()),
                 ("guardrails", named(&mesh.policies.guardrails, |guardrail| &guardrail.name)),
                 ("classes", named(&mesh.policies.classes, |(name, _)| name)),
+                ("names", named(&mesh.policies.names, |name| &name.name)),
                 ("pools", named(&mesh.policies.pools, |(name, _)| name)),
                 ("experiments", named(&mesh.policies.experiments, |experiment| &experiment.name)),
                 ("issuers", named(&mesh.issuers, |issuer| &issuer.name)),

@@ -67,7 +67,7 @@ An edge is configured by one YAML file. `tidegate check FILE` reports every prob
 * Prices are decimal USD per million tokens. They are parsed exactly, as numbers or quoted strings.
 * Environment variables override keys: `TIDEGATE__OPERATIONS__ADDRESS=0.0.0.0:9090` sets `operations.address`. Keys are joined
   by two underscores, list items are numbered from 0, and values are YAML.
-* A hot reload applies `catalog`, `providers`, `models`, `endpoints`, `organisations`, `workspaces`, `keys`, `keys_pepper`, `presets`,
+* A hot reload applies `catalog`, `providers`, `models`, `names`, `endpoints`, `organisations`, `workspaces`, `keys`, `keys_pepper`, `presets`,
   `defaults`, `routing` and `log.level`. Other changes require a restart, and the edge logs that.
 * A reload waits until the file and its secrets have not changed for 2 seconds.
 * If the file is invalid, deleted or looks truncated, the edge keeps its previous configuration. `tidegate status` then exits with 1 and

@@ -226,7 +226,7 @@ pub(super) async fn current(reading: &Reading<'_>, principal: &Arc<Principal>) -
     Ok(json_response(&Data { data: key }))
 }
 
-/// A single list as it was written; of several, the models and classes that all of them allow.
+/// A single list as it was written; of several, the models, names and classes that all of them allow.
 fn allowed_models(restrictions: &Restrictions, state: &RoutingState) -> Vec<String> {
     if let Some(list) = restrictions.only_list() {
         return list.entries().to_vec();
@@ -234,13 +234,13 @@ fn allowed_models(restrictions: &Restrictions, state: &RoutingState) -> Vec<Stri
     if !restrictions.limits_models() {
         return Vec::new();
     }
-    let models = (0..).map(ModelIndex::new).zip(state.models()).filter(|(index, _)| restrictions.allows(&state.snapshot, *index));
+    let models = (0..).map(ModelIndex::new).take(state.models().len()).flat_map(|index| restrictions.usable_names(&state.snapshot, index));
     let classes = state.config.policies.classes.iter().filter_map(|(name, members)| {
         let class = format!("auto/{name}");
         let mut members = members.iter().filter_map(|slug| state.snapshot.model(slug));
         members.any(|model| restrictions.allows_in_class(&state.snapshot, model, &class)).then_some(class)
     });
-    models.map(|(_, model)| model.slug.to_string()).chain(classes).collect()
+    models.map(str::to_owned).chain(classes).collect()
 }
 
 /// The least that is left of any budget which counts all requests, at any level.

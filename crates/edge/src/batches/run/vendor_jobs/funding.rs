@@ -98,7 +98,8 @@ impl Run<'_> {
         let Some((slug, provider)) = of_terms.or(target.map(|target| (&*target.model, target.provider.info.slug.as_str()))) else {
             return Ok(Ok(None));
         };
-        let served = ServedBy { model: ForModel { slug, is_free: false }, provider };
+        let name = job.destination.terms.as_ref().map_or("", |terms| &terms.name);
+        let served = ServedBy { model: ForModel { slug, name, is_free: false }, provider };
         let id = ulid::Ulid::from_parts(shared.clock.unix_millis(), fastrand::u128(..));
         let lifetime = Duration::from_secs((self.batch.expires_at + LATE_RESULTS).saturating_sub(shared.clock.unix_seconds()));
         match shared.spend.quotas.reserve_spend(&principal, &principal.resolve(&state.owners), served, id, lifetime, micro_dollars).await {

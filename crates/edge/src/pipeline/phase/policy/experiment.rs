@@ -50,6 +50,7 @@ pub(super) fn enroll(request: &mut ModelRequest<'_>) {
         return;
     }
     if is_chosen {
+        request.policy.names.pass_on(request.models[0], experiment.candidate);
         request.models.retain(|model| *model != experiment.candidate);
         request.models.insert(0, experiment.candidate);
         if let Some(provider) = &experiment.config.provider {
@@ -85,7 +86,7 @@ fn can_take_part(request: &mut ModelRequest<'_>, experiment: &ActiveExperiment, 
     let candidate = experiment.candidate;
     let is_allowed_by =
         |class: &str| is_member(state, candidate, class) && policy.restrictions.allows_in_class(&state.snapshot, candidate, class);
-    if !policy.allows(state, candidate) && !class.is_some_and(is_allowed_by) {
+    if !policy.may_get(state, candidate) && !class.is_some_and(is_allowed_by) {
         return Err("the API key may not use the candidate");
     }
     let order = &policy.preferences().order;
@@ -119,7 +120,7 @@ fn can_take_part(request: &mut ModelRequest<'_>, experiment: &ActiveExperiment, 
 
 fn is_member(state: &RoutingState, model: ModelIndex, class: &str) -> bool {
     let members = state.config.policies.classes.iter().filter(|(name, _)| class.strip_prefix("auto/") == Some(name));
-    members.flat_map(|(_, slugs)| slugs).any(|slug| **slug == *state.model(model).slug)
+    members.flat_map(|(_, slugs)| slugs).any(|slug| state.snapshot.model(slug) == Some(model))
 }
 
 /// Whether a copy would do more at the provider than produce a response.

@@ -33,6 +33,10 @@ pub(super) fn choose(request: &mut ModelRequest<'_>) -> Result<bool, EdgeError> 
     request.worker.shared.metrics.policy("class", name, &state.model(models[0]).slug);
 
     let (fallbacks, _) = models_of(None, &request.call, &mut request.policy, &state)?;
+    let requested: Arc<str> = class.into();
+    for model in &models {
+        request.policy.names.set(*model, Some(Arc::clone(&requested)));
+    }
     models.extend(fallbacks.into_iter().filter(|model| !models.contains(model)).collect::<Models>());
     request.models = models;
     request.variant_sort = sort;
