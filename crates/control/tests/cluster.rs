@@ -518,11 +518,11 @@ fn read_limits(kind: Kind, body: &[u8]) -> Declared {
     match kind {
         Kind::Organisation => {
             let limits = [limit("rate", Dimension::RequestsPerMinute), limit("budget", Dimension::Spend(Window::Total))];
-            Declared { limits: limits.into_iter().flatten().collect(), regions: Vec::new() }
+            Declared { limits: limits.into_iter().flatten().collect(), ..Declared::default() }
         }
         Kind::Defaults => {
             let regions = body["regions"].as_array().into_iter().flatten().filter_map(Value::as_str);
-            Declared { limits: Vec::new(), regions: regions.map(str::to_owned).collect() }
+            Declared { regions: regions.map(str::to_owned).collect(), ..Declared::default() }
         }
         _ => Declared::default(),
     }

@@ -60,6 +60,8 @@ pub(crate) struct RequestContext {
     pub(crate) route_price: Option<RoutePrice>,
     /// Whether its records may have the fields of feature level 8. Set when its generation begins.
     pub(crate) has_level_8: bool,
+    /// The month of its statement, if the installation has a time zone. Set when its generation begins.
+    pub(crate) month: String,
 }
 
 /// What a pass-through route costs.
@@ -115,6 +117,7 @@ impl RequestContext {
             unpriced_name: None,
             route_price: None,
             has_level_8: false,
+            month: String::new(),
         }
     }
 

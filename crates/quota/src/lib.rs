@@ -46,6 +46,7 @@ mod limit;
 mod local;
 mod memory;
 mod metrics;
+mod month;
 mod pattern;
 mod period;
 mod redis;
@@ -64,6 +65,7 @@ pub use explain::{Bound, Topology, explain};
 pub use gate::{Gate, GateError, GateOptions, GateWorker};
 pub use limit::{Dimension, Funding, Limit, Scope, StoreDown, TokenKind, Window};
 pub use memory::MemoryStore;
+pub use month::{LocalMonth, Month};
 pub use period::{Period, TimeZone};
 pub use redis::{
     MOST_REDIS_ARGUMENTS, RedisAuth, RedisLink, RedisMemory, RedisOptions, RedisStore, RedisTls, RedisTlsFiles, RedisTopology,

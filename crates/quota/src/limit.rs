@@ -125,6 +125,13 @@ impl Limit {
         self.dimension.is_spend() && self.funding == Funding::Prepaid
     }
 
+    /// Gives it the installation's time zone, unless it has a zone or an offset of its own.
+    pub fn default_to_zone(&mut self, zone: Option<TimeZone>) {
+        if self.utc_offset_minutes == 0 {
+            self.time_zone = self.time_zone.or(zone);
+        }
+    }
+
     /// The period of its `window` that contains `now`.
     #[inline]
     pub fn period(&self, now: Micros, window: Window) -> Period {

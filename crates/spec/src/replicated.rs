@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use secrecy::SecretString;
 use tidegate_proto::v1::{Override, OverrideAction, Resource, ResourceId};
 use tidegate_proto::{Kind, Problem, header_secret};
-use tidegate_quota::{Limit, Scope};
+use tidegate_quota::{Limit, Scope, TimeZone};
 
 use crate::document::{Entry, Environment, Node, Place, Report, Severity, Source, Span, Value, read_structure};
 use crate::file::File;
@@ -41,6 +41,8 @@ pub struct SharedLimits {
     pub limits: Vec<Limit>,
     /// Of the mesh's defaults: the regions that share limits.
     pub regions: Vec<String>,
+    /// Of the mesh's defaults: the time zone of the limits that have none.
+    pub time_zone: Option<TimeZone>,
 }
 
 /// The body of a resource of [`Kind::TopUps`], as JSON.
@@ -255,7 +257,7 @@ pub fn key_policy(body: &[u8]) -> Result<KeyPolicy, Vec<Problem>> {
 /// What the leader needs to know of a resource: the limits that it declares, or, for the mesh's defaults, the regions that share
 /// limits. A resource that cannot be read declares none; edges reject it as well.
 pub fn shared_limits(kind: Kind, body: &[u8]) -> SharedLimits {
-    let limits = |limits| SharedLimits { limits, regions: Vec::new() };
+    let limits = |limits| SharedLimits { limits, ..SharedLimits::default() };
     match kind {
         Kind::Key => {
             let key = <tidegate_proto::v1::Key as prost::Message>::decode(body).ok();
@@ -270,8 +272,8 @@ pub fn shared_limits(kind: Kind, body: &[u8]) -> SharedLimits {
                 .unwrap_or_default(),
         ),
         Kind::Defaults => {
-            let regions = validate_body(body, |_, raw: &Defaults, _| raw.quota_regions.clone());
-            SharedLimits { limits: Vec::new(), regions: regions.unwrap_or_default() }
+            let read = |raw: &Defaults| SharedLimits { limits: Vec::new(), regions: raw.quota_regions.clone(), time_zone: raw.time_zone };
+            validate_body(body, |_, raw, _| read(raw)).unwrap_or_default()
         }
         Kind::Routing
         | Kind::Provider

@@ -96,6 +96,7 @@ fn catalog_of(mesh: &MeshConfig, countries: &BTreeMap<String, String>) -> Result
         alerts: mesh.defaults.rules.alerts.clone(),
         trust_user: mesh.defaults.rules.trust_user,
         has_experiments: !mesh.policies.experiments.is_empty(),
+        time_zone: mesh.defaults.time_zone,
         max_key_lifetime: mesh.defaults.max_key_lifetime,
         has_pools: !mesh.policies.pools.is_empty(),
     };

@@ -96,7 +96,7 @@ pub(super) async fn balances(cx: &Context<'_>, month: Month, organisation: Optio
 }
 
 pub(super) fn table(cx: &Context<'_>, month: Month, balances: &[CreditBalance]) -> Markup {
-    let closing = if month.days().end <= cx.today() { "#Closing balance" } else { "#Balance now" };
+    let closing = if month.is_over(cx) { "#Closing balance" } else { "#Balance now" };
     let rows = html! {
         (ui::head(&["Organization", "#Opening balance", "#Purchases", "#Usage", "#Fee", closing]))
         tbody { @for one in balances { tr {

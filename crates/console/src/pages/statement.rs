@@ -1,10 +1,12 @@
 //! The statement of a month: charges by up to three dimensions, beside those of the month before.
 
+mod coverage;
 pub(crate) mod focus;
 mod month;
 mod sums;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use axum::response::Response;
 use foldhash::HashMap;
@@ -14,6 +16,7 @@ use tidegate_admin::api::CreditBalance;
 use tidegate_admin::{AdminError, Result};
 use tidegate_ledger::{Facet, Money, Period, tags};
 
+use self::coverage::Coverage;
 pub(super) use self::month::Month;
 use self::sums::{Figures, Sum, Sums};
 use super::credits;
@@ -30,6 +33,8 @@ use crate::ui::{self, Paging, format};
 struct Statement {
     /// Such as `2026-11`.
     month: String,
+    /// Where its days begin. There are two if `defaults.time_zone` was changed during the month.
+    time_zones: Vec<&'static str>,
     /// Whether the month is over, no region is behind, and no restore or lost edge has left a gap in it.
     complete: bool,
     by: Vec<String>,
@@ -83,14 +88,20 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let month = Month::of(cx)?;
     let by = dimensions(cx)?;
     let is_deleted = note_deleted(cx, month, &by).await?;
-    let is_over = month.days().end <= cx.today();
-    let has_gaps = note_gaps(cx, month);
-    let complete = !note_restores(cx, month) && !has_gaps && !is_deleted && is_over && cx.regions.iter().all(|region| !region.behind);
-    let mut sums = Sums::load(cx, month, &by).await?;
+    let is_over = month.is_over(cx);
+    let months = [Coverage::of(cx, month).await?, Coverage::of(cx, month.before()).await?];
+    let time_zones = time_zones(cx, &months[0]);
+    let is_local = month::time_zone(cx).is_some() || time_zones != ["UTC"];
+    let days = months[0].days(cx);
+    let has_gaps = note_gaps(cx, &days);
+    let complete = !note_restores(cx, &days) && !has_gaps && !is_deleted && is_over && cx.regions.iter().all(|region| !region.behind);
+    let mut sums = Sums::load(cx, &months, &by).await?;
     if cx.format()? == Format::Csv {
-        let head = csv_head(&by);
+        let extra = Vec::from_iter(is_local.then(|| ("time_zone".to_owned(), time_zones.join(" "))));
+        let head: Vec<String> = csv_head(&by).into_iter().chain(extra.iter().map(|(name, _)| name.clone())).collect();
         let head: Vec<&str> = head.iter().map(String::as_str).collect();
-        return cx.stream_csv(cx.page_name(), &head, move |cx, file| Box::pin(write_csv(cx, file, month, by, sums))).await;
+        let name = format!("statement-{month}");
+        return cx.stream_csv(&name, &head, move |cx, file| Box::pin(write_csv(cx, file, month, by, sums, extra))).await;
     }
 
     let mut subtotals = if by.len() > 1 { sums.subtotals() } else { Vec::new() };
@@ -113,6 +124,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let subtotals = subtotals.iter().map(|sum| line(cx, &sums, &by[..1], sum, &key_names)).collect();
     let data = Statement {
         month: month.to_string(),
+        time_zones,
         complete,
         by: by.iter().map(|dimension| dimension.name.clone()).collect(),
         total: Line { figures: sums.total, ..Line::default() },
@@ -124,7 +136,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     };
     cx.respond_beside_csv(&data, || Page {
         title: "Statement".into(),
-        note: if is_over { month.label() } else { format!("{}, so far", month.label()) },
+        note: format!("{}{} ({})", month.label(), if is_over { "" } else { ", so far" }, data.time_zones.join(", then ")),
         controls: html! {
             @if !data.credits.is_empty() || cx.may(Right::Operate) { a.button href=(cx.link("/credits").with("month", month)) { "Credits" } }
             a.button href=(cx.here().with("month", month).with("format", "csv")) { "Download CSV" }
@@ -149,9 +161,16 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     })
 }
 
-/// Says what edges have not reported of the month. False if nothing.
-fn note_gaps(cx: &Context<'_>, month: Month) -> bool {
-    let days = month.days();
+/// A month without usage has the present zone.
+fn time_zones(cx: &Context<'_>, month: &Coverage) -> Vec<&'static str> {
+    if month.zones.is_empty() {
+        return vec![month::time_zone(cx).map_or("UTC", |zone| zone.name())];
+    }
+    month.zones.iter().map(|zone| zone.name()).collect()
+}
+
+/// Says what edges have not reported of these days. False if nothing.
+fn note_gaps(cx: &Context<'_>, days: &Range<u32>) -> bool {
     let day = |at_ms| Period::day_of(at_ms).number();
     let mut gaps: Vec<_> = cx.regions.iter().flat_map(|region| &region.gaps).collect();
     gaps.retain(|gap| day(gap.from_ms) < days.end && day(gap.until_ms.unwrap_or(gap.from_ms)) >= days.start);
@@ -171,9 +190,8 @@ fn note_gaps(cx: &Context<'_>, month: Month) -> bool {
 
 const NAMED_GAPS: usize = 5;
 
-/// Says what restores may have lost of the month. False if nothing.
-fn note_restores(cx: &Context<'_>, month: Month) -> bool {
-    let days = month.days();
+/// Says what restores may have lost of these days. False if nothing.
+fn note_restores(cx: &Context<'_>, days: &Range<u32>) -> bool {
     let mut gaps = cx.data.restores();
     gaps.retain(|gap| Period::day_of(gap.start).number() < days.end && Period::day_of(gap.end).number() >= days.start);
     for gap in &gaps {
@@ -294,7 +312,7 @@ fn filters(cx: &Context<'_>, month: Month, by: &[Dimension], mut tag_names: BTre
 }
 
 fn table(cx: &Context<'_>, data: &Statement, by: &[Dimension], month: Month) -> Markup {
-    let is_over = month.days().end <= cx.today();
+    let is_over = month.is_over(cx);
     let before = format!("#{}{}", if is_over { "" } else { "All of " }, month.before().label());
     let has_people = by.iter().any(|dimension| dimension.name == "person");
     let figures = ["#Requests", "#Input", "#Output", "#Fee", &before, "#Change", "#Charged"]
@@ -339,7 +357,7 @@ fn csv_head(by: &[Dimension]) -> Vec<String> {
     ["month"].into_iter().chain(names).chain(figures).map(str::to_owned).collect()
 }
 
-async fn write_csv(cx: &Context<'_>, file: &mut CsvFile, month: Month, by: Vec<Dimension>, sums: Sums) -> Result<()> {
+async fn write_csv(cx: &Context<'_>, file: &mut CsvFile, month: Month, by: Vec<Dimension>, sums: Sums, extra: Vec<(String, String)>) -> Result<()> {
     let month = month.to_string();
     let has_people = by.iter().any(|dimension| dimension.name == "person");
     for lines in sums.lines.chunks(NAMES_AT_ONCE) {
@@ -349,8 +367,8 @@ async fn write_csv(cx: &Context<'_>, file: &mut CsvFile, month: Month, by: Vec<D
             let counts = [figures.requests, figures.prompt_tokens, figures.completion_tokens].map(|count| count.to_string());
             let amounts = [figures.cost, figures.fee, figures.charged, figures.before, figures.estimated].map(|amount| amount.to_string());
             let person_name = if has_people { person_name } else { None };
-            let text = csv::line([&month].into_iter().chain(&names).chain(&key_name).chain(&person_name).chain(&counts).chain(&amounts));
-            file.write(text).await;
+            let cells = [&month].into_iter().chain(&names).chain(&key_name).chain(&person_name).chain(&counts).chain(&amounts);
+            file.write(csv::line(cells.chain(extra.iter().map(|(_, value)| value)))).await;
         }
     }
     Ok(())

@@ -1,7 +1,6 @@
 //! Admin routes for prepaid credits: top-ups, and the statement of a month.
 
-use std::collections::HashMap;
-use std::ops::Range;
+use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 use http::StatusCode;
@@ -12,9 +11,11 @@ use tidegate_admin::api::requests::NewCreditEntry;
 use tidegate_admin::api::{CreditBalance, CreditEntryAdded, CreditEntryList, CreditEntryView, CreditStatement};
 use tidegate_admin::{AdminError, Json, Query, Result};
 use tidegate_history::totals::{Question, Series};
-use tidegate_ledger::{Facet, Filter, Money, Period, Row, UnixMillis, UsageTotals};
+use tidegate_ledger::{Facet, Filter, Money, Row, UnixMillis, UsageTotals};
 use tidegate_proto::v1::{CreditEntry, TopUp, command};
 use tidegate_proto::{FeatureLevel, Kind};
+use tidegate_quota::{LocalMonth, Month, TimeZone};
+use tidegate_spec::replicated::shared_limits;
 
 use super::Admin;
 use super::request::{Consistency, Write};
@@ -128,10 +129,13 @@ pub(super) async fn statement(
     Query(query): Query<StatementQuery>,
 ) -> Result<Json<CreditStatement>> {
     let now_ms = admin.parts.clock.unix_millis();
-    let month = query.month.unwrap_or_else(|| UnixMillis(now_ms).date().format("%Y-%m").to_string());
-    let span = span_of(&month).filter(|span| span.start <= now_ms);
-    let span = span.ok_or_else(|| AdminError::bad_request("`month` must be a month that has begun, such as `2026-11`"))?;
     let state = admin.read(consistency).await?;
+    let defaults = state.get(Kind::Defaults, "mesh").map(|defaults| shared_limits(Kind::Defaults, &defaults.body));
+    let zone = defaults.and_then(|defaults| defaults.time_zone).unwrap_or(TimeZone::UTC);
+    let present = Month::containing(now_ms, zone);
+    let asked = query.month.map_or(Some(present), |text| Month::parse(&text)).filter(|month| *month <= present);
+    let asked = asked.ok_or_else(|| AdminError::bad_request("`month` must be a month that has begun, such as `2026-11`"))?;
+    let month = asked.to_string();
     if let Some(organisation) = &query.organisation {
         expect_known(&state, organisation)?;
     }
@@ -143,7 +147,10 @@ pub(super) async fn statement(
     if prepaid.is_empty() {
         return Ok(Json(CreditStatement { month, organisations: Vec::new() }));
     }
-    let [ever, within, after] = usage(&admin, query.organisation.clone(), &span, now_ms).await?;
+    let Charges { ever, within, after, zones } = usage(&admin, query.organisation.clone(), asked, now_ms).await?;
+    // A month ends in the time zone that its usage has, so that the next one opens with its balance.
+    let end_of = |month: Month| month.span_ms(zones.get(&month).copied().unwrap_or(zone)).end;
+    let span = end_of(asked.before())..end_of(asked);
     let balance = |(name, purchased): (&str, i64)| {
         let [ever, within, after] = [&ever, &within, &after].map(|totals| totals.get(name).copied().unwrap_or_default());
         let (purchased_before, opening) = standing_at(&state, name, purchased, span.start, ever.charged - after.charged - within.charged);
@@ -175,28 +182,51 @@ fn standing_at(state: &State, name: &str, purchased: i64, at_ms: u64, charged: M
     (purchased, purchased + invoiced - if was_prepaid { charged } else { Money::ZERO })
 }
 
-/// By organization: the usage of all time, within the span, and after it.
-async fn usage(admin: &Admin, organisation: Option<String>, span: &Range<u64>, now_ms: u64) -> Result<[HashMap<String, UsageTotals>; 3]> {
-    let [start, end] = [span.start, span.end].map(|ms| Period::day_of(ms).number());
-    let questions = [(Series::Lifetime, 0, 0), (Series::Days, start, end), (Series::Days, end, 0)].map(|(series, from, until)| {
+/// The usage of organizations: of all time, within a month, and after it.
+#[derive(Default)]
+struct Charges {
+    ever: HashMap<String, UsageTotals>,
+    within: HashMap<String, UsageTotals>,
+    after: HashMap<String, UsageTotals>,
+    /// The time zone of each month that has usage. If it was set during a month, that is the new one.
+    zones: BTreeMap<Month, TimeZone>,
+}
+
+async fn usage(admin: &Admin, organisation: Option<String>, month: Month, now_ms: u64) -> Result<Charges> {
+    let question = |series, from, until| {
         let filter = Filter { organisation: organisation.clone(), from, until, ..Filter::default() };
-        Question { series, filter, by: vec![Facet::Organisation], by_period: false }
-    });
+        Question { series, filter, by: vec![Facet::Organisation, Facet::Month], by_period: false }
+    };
+    // In a time zone, a month has usage in its neighbors of UTC. The last question has no end.
+    let in_utc = [month, month.before(), month.after(), month.after().after()];
+    let of_month = |one: Month| question(Series::Days, one.days().start, if one == in_utc[3] { 0 } else { one.days().end });
+    let questions: Vec<Question> = in_utc.into_iter().map(of_month).chain([question(Series::Lifetime, 0, 0)]).collect();
     let read = super::usage::store(admin)?
-        .report(move |store| Ok((store.totals()?.deleted_before(&questions[1], now_ms)?, store.query(&questions, &[], now_ms)?.0)));
-    let (deleted_before, results) = read.await?;
+        .report(move |store| Ok((store.totals()?.deleted_before(&questions[0], now_ms)?, store.query(&questions, &[], now_ms)?.0)));
+    let (deleted_before, mut results) = read.await?;
     if let Some(first) = deleted_before {
         let message = format!("the usage before {} was deleted: choose a later month", UnixMillis(first.begins_ms()).date());
         return Err(AdminError::new(StatusCode::UNPROCESSABLE_ENTITY, "too_old", message));
     }
-    let named = |row: &Row| (row.facets.organisation.to_string(), row.totals);
-    Ok(std::array::from_fn(|at| results.get(at).into_iter().flatten().map(named).collect()))
-}
 
-/// In Unix milliseconds.
-fn span_of(month: &str) -> Option<Range<u64>> {
-    let first_day = |month: &str| UnixMillis::parse_date(&format!("{month}-01")).map(|time| time.0);
-    let start = first_day(month)?;
-    let in_next_month = UnixMillis(start + 32 * 86_400_000).date();
-    Some(start..first_day(&in_next_month.format("%Y-%m").to_string())?)
+    let mut charges = Charges::default();
+    let add =
+        |sums: &mut HashMap<String, UsageTotals>, row: &Row| *sums.entry(row.facets.organisation.to_string()).or_default() += row.totals;
+    for row in results.pop().unwrap_or_default() {
+        add(&mut charges.ever, &row);
+    }
+    for (in_utc, rows) in in_utc.into_iter().zip(results) {
+        for row in rows {
+            let local = LocalMonth::of_usage(&row.facets.month, in_utc);
+            if local.month == month {
+                add(&mut charges.within, &row);
+            } else if local.month > month {
+                add(&mut charges.after, &row);
+            }
+            if row.totals.requests > 0 && (local.zone != TimeZone::UTC || !charges.zones.contains_key(&local.month)) {
+                charges.zones.insert(local.month, local.zone);
+            }
+        }
+    }
+    Ok(charges)
 }

@@ -165,7 +165,7 @@ impl Mesh {
 
     pub(crate) fn elect(&self) {
         let limit = Arc::clone(&self.limit);
-        let read = move |_: Kind, _: &[u8]| Declared { limits: vec![limit.lock().clone()], regions: Vec::new() };
+        let read = move |_: Kind, _: &[u8]| Declared { limits: vec![limit.lock().clone()], ..Declared::default() };
         let mut control = self.control.lock();
         control.term += 1;
         control.table = Some(ShareTable::new(Arc::new(read), control.term, 2_000_000, monotonic()));

@@ -17,6 +17,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use smallvec::SmallVec;
 use tidegate_proto::FeatureLevel;
+use tidegate_quota::LocalMonth;
 use tidegate_routing::{Decision, Plan, Timestamp};
 use tidegate_wire::{Facts, Stamp, Task, prefetch};
 
@@ -123,6 +124,9 @@ impl Generation {
     ) -> Box<Self> {
         let shared = &worker.shared;
         context.has_level_8 = shared.config.control.is_none() || shared.link.cluster_level.get() >= Some(FeatureLevel::V8);
+        if let Some(zone) = context.state.config.defaults.time_zone {
+            context.month = LocalMonth::containing(context.arrived.created_ms, zone).to_string();
+        }
         let context = Arc::new(context);
         let reservation = admission.held.to_remember().map(Box::new);
         let end_user_budgets = admission.held.end_user_budgets(&worker.shared.spend.ledger, None, context.arrived.created_ms).into();

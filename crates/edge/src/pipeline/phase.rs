@@ -226,6 +226,7 @@ impl ModelRequest<'_> {
             unpriced_name: self.policy.vendor_names.iter().find(|name| name.is_unpriced()).cloned().map(Box::new),
             route_price: None,
             has_level_8: false,
+            month: String::new(),
             live: Live::default(),
             state: self.state,
             principal: self.principal,

@@ -91,7 +91,7 @@ impl<'a> Finished<'a> {
                 tags: context.hints.tags.as_deref().unwrap_or_default(),
                 credential: served.and_then(|note| context.recorded_credential(note.plan.credential, bill.is_priced)),
                 requested: context.recorded_name(served.map_or(context.model, |note| note.plan.model)),
-                month: "",
+                month: &context.month,
                 usage: &bill.usage,
                 charge: &bill.charge,
                 fee: bill.toll.fee,

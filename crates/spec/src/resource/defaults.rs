@@ -6,9 +6,11 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use smart_default::SmartDefault;
+use tidegate_quota::TimeZone;
 use tidegate_routing::residency::{country_of, is_jurisdiction};
 use tidegate_routing::{Mode, Preferences};
 
+use super::limit::Zone;
 use super::preferences::WrittenPreferences;
 use super::rules::Rules;
 use crate::document::Place;
@@ -46,6 +48,9 @@ pub struct Defaults {
     // OpenRouter's documented time. A shorter one would give up caches that still live.
     #[default(Duration::from_secs(600))]
     pub sticky_for: Duration,
+    /// The time zone of budgets and statements, such as `Europe/Berlin`. Usage from before it was set stays in its month. Default: UTC.
+    #[serde(with = "As::<Option<Zone>>")]
+    pub time_zone: Option<TimeZone>,
     /// Two or more regions that share budgets, credits and `global` rates. Default: all regions that have edges.
     pub quota_regions: Vec<String>,
     /// Your own values of `data_region`, each with the regions and built-in jurisdictions within it: `{dach: [eu-central-1, ch]}`.

@@ -8,7 +8,7 @@ use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::Deserialize;
 use serde::de::{self, Deserializer, SeqAccess, Visitor, value::SeqAccessDeserializer};
 use tidegate_ledger::Money;
-use tidegate_quota::{Dimension, Limit, Scope, TokenKind, Window};
+use tidegate_quota::{Dimension, Limit, Scope, TimeZone, TokenKind, Window};
 
 use crate::document::Place;
 use crate::validator::{Names, Validator};
@@ -77,10 +77,11 @@ pub(super) struct WrittenLimit {
     warn_at: Option<Percentages>,
     /// Share the limit across all regions of a mesh. Otherwise each region gets the full amount. Default: `true` for US dollars, else `false`.
     global: Option<bool>,
-    /// The time zone in which a budget's days begin, such as `Europe/Berlin`. It follows summer time. Default: UTC.
-    time_zone: Option<String>,
+    /// The time zone in which a budget's days begin, such as `Europe/Berlin`. It follows summer time. Default: `defaults.time_zone`.
+    #[serde(with = "As::<Option<Zone>>")]
+    time_zone: Option<TimeZone>,
     /// A fixed offset in place of `time_zone`, in minutes east of UTC.
-    utc_offset_minutes: i16,
+    utc_offset_minutes: Option<i16>,
 }
 
 impl Convert<Limit> for WrittenLimit {
@@ -102,14 +103,13 @@ impl Convert<Limit> for WrittenLimit {
             let message = if given.is_empty() { "a limit without an amount" } else { "a limit with more than one amount" };
             return Err(format!("{message}\ngive exactly one, such as `{{requests_per_minute: 60}}`; each limit is an item of its own"));
         };
-        let unknown = |name| format!("`{name}` is not a time zone\nwrite a name of the IANA database, such as `America/New_York`");
         if self.already_spent.is_some() != self.already_spent_until.is_some() {
             return Err("`already_spent` and `already_spent_until` belong together\ngive both, or neither".to_owned());
         }
         let thresholds = self.warn_at.map(|Percentages(all)| all).unwrap_or_default();
         Ok(Limit {
             already_spent: self.already_spent.zip(self.already_spent_until.map(|seconds| seconds * 1_000_000)),
-            time_zone: self.time_zone.as_ref().map(|name| name.parse().map_err(|_| unknown(name))).transpose()?,
+            time_zone: self.time_zone.or((self.utc_offset_minutes == Some(0)).then_some(TimeZone::UTC)),
             model: counted(self.model, &self.models),
             provider: counted(self.provider, &self.providers),
             per_user: self.per_user,
@@ -122,7 +122,7 @@ impl Convert<Limit> for WrittenLimit {
             warn_again_at: (thresholds.len() > 1).then(|| thresholds.iter().skip(1).copied().collect()),
             global: self.global.unwrap_or(dimension.is_spend()),
             is_global_by_default: self.global.is_none() && dimension.is_spend(),
-            utc_offset_minutes: self.utc_offset_minutes,
+            utc_offset_minutes: self.utc_offset_minutes.unwrap_or(0),
             ..Limit::new(Scope::Key, dimension, amount)
         })
     }
@@ -143,11 +143,10 @@ impl Validator<'_> {
         each.map(|(index, limit)| self.limit(Limit { scope, ..limit.clone() }, names, owner.get("limits").item(index))).collect()
     }
 
-    fn limit(&mut self, mut limit: Limit, names: Option<&Names>, place: Place<'_>) -> Limit {
+    fn limit(&mut self, limit: Limit, names: Option<&Names>, place: Place<'_>) -> Limit {
         if let Some(names) = names {
             if let Some((model, at)) = place.text("model") {
                 self.restricted_model(model, names, at);
-                limit.model = Some(names.name_or_slug(model).into());
             }
             if let Some((provider, at)) = place.text("provider")
                 && !names.provider_names.contains(&provider.to_lowercase())
@@ -226,6 +225,18 @@ impl JsonSchema for Percentages {
 
     fn json_schema(generator: &mut SchemaGenerator) -> Schema {
         schemars::json_schema!({ "anyOf": [generator.subschema_for::<u8>(), generator.subschema_for::<Vec<u8>>()] })
+    }
+}
+
+/// A name of the IANA database, such as `Europe/Berlin`.
+#[derive(Deserialize, JsonSchema)]
+#[serde(transparent)]
+pub(super) struct Zone(String);
+
+impl Convert<TimeZone> for Zone {
+    fn convert(self) -> Result<TimeZone, String> {
+        let Self(name) = self;
+        name.parse().map_err(|_| format!("`{name}` is not a time zone\nwrite a name of the IANA database, such as `America/New_York`"))
     }
 }
 

@@ -145,8 +145,8 @@ pub(crate) fn compile(base: Arc<MeshConfig>) -> Compile {
 pub(super) fn read_limits(kind: Kind, body: &[u8]) -> Declared {
     let body = serde_json::from_slice::<Body>(body).unwrap_or_default();
     match kind {
-        Kind::Organisation => Declared { limits: body.limits(), regions: Vec::new() },
-        Kind::Defaults => Declared { limits: Vec::new(), regions: body.quota_regions },
+        Kind::Organisation => Declared { limits: body.limits(), ..Declared::default() },
+        Kind::Defaults => Declared { regions: body.quota_regions, ..Declared::default() },
         _ => Declared::default(),
     }
 }

@@ -72,7 +72,7 @@ pub(super) fn known(key: &str) -> Option<(ImportOutcome, &'static str)> {
             "there are no callbacks; see `telemetry`, `ledger` and `access_log`"
         }
         "alerting" | "alert_types" | "alerting_threshold" => "for budget alerts, see `rules.alerts`",
-        "timezone" | "budget_reset_time" => "budgets reset at midnight in UTC, unless a limit has a `time_zone`",
+        "timezone" | "budget_reset_time" => "budgets reset at midnight in UTC, or in `defaults.time_zone`",
         "allowed_openai_params" | "additional_drop_params" => "the `parameters` of an endpoint say what it is sent",
         "ssl_certificate" => "give each provider that needs it `tls.cert` and `tls.key`",
         "ssl_verify" => "certificates are always verified; give the provider `tls.extra_roots`",

@@ -135,12 +135,13 @@ impl<'a> Estimate<'a> {
     fn push(&mut self, owner: &SetOn, name: &str, budgets: &Budgets) -> Range<usize> {
         let first = self.entries.len();
         for limit in &budgets.limits {
+            let limit = as_counted(self.catalog, limit);
             let window = limit.dimension.window().filter(|window| *window != Window::Total);
             let period = window.map(|window| limit.period(self.cx.now_ms * 1_000, window));
             let mut entry = Entry {
                 set_on: owner.clone(),
                 name: name.into(),
-                limit: with_slugs(self.catalog, limit),
+                limit: Arc::clone(&limit),
                 period: period.map(|period| period.start / 1_000..period.end / 1_000),
                 counters: Vec::new(),
             };
@@ -204,7 +205,8 @@ impl<'a> Estimate<'a> {
             let entry = &self.entries[position];
             let is_of_pass =
                 Pass { of_end_users: pass.of_end_users, ..Pass::of(entry) } == pass && (entry.is_per_user() || !pass.of_end_users);
-            if !is_of_pass || !entry.limit.counts_model(&facets.model, &facets.requested) || !entry.limit.counts_provider(&facets.provider) {
+            if !is_of_pass || !entry.limit.counts_model(&facets.model, &facets.requested) || !entry.limit.counts_provider(&facets.provider)
+            {
                 continue;
             }
             let region = (!entry.limit.global).then_some(&facets.region);
@@ -310,14 +312,16 @@ impl Pass {
     }
 }
 
-/// Usage has slugs and names, and a limit may spell a model as OpenRouter does, and call a provider by its display name.
-fn with_slugs(catalog: &Catalog, limit: &Arc<Limit>) -> Arc<Limit> {
-    if limit.model.is_none() && limit.provider.is_none() {
+/// The limit as edges count it. Usage has slugs and names, and a limit may spell a model as OpenRouter does, and call a provider by its display name.
+fn as_counted(catalog: &Catalog, limit: &Arc<Limit>) -> Arc<Limit> {
+    if limit.model.is_none() && limit.provider.is_none() && catalog.policies.time_zone.is_none() {
         return Arc::clone(limit);
     }
     let snapshot = &catalog.snapshot;
     let model = |name: &str| {
-        let model = snapshot.model(name).filter(|model| !catalog.models.get(snapshot.models()[model.get()].slug()).is_some_and(|info| info.names.iter().any(|given| given == name)));
+        let model = snapshot.model(name).filter(|model| {
+            !catalog.models.get(snapshot.models()[model.get()].slug()).is_some_and(|info| info.names.iter().any(|given| given == name))
+        });
         model.map_or(name, |model| snapshot.models()[model.get()].slug()).to_owned()
     };
     let provider = |name: &str| {
@@ -330,9 +334,8 @@ fn with_slugs(catalog: &Catalog, limit: &Arc<Limit>) -> Arc<Limit> {
     let resolved = |group: &Option<Arc<str>>, slug_of: &dyn Fn(&str) -> String| {
         group.as_ref().map(|group| group.split(',').map(slug_of).collect::<Vec<_>>().join(",").into())
     };
-    Arc::new(Limit {
-        model_slugs: resolved(&limit.model, &model),
-        provider_slugs: resolved(&limit.provider, &provider),
-        ..Limit::clone(limit)
-    })
+    let mut limit =
+        Limit { model_slugs: resolved(&limit.model, &model), provider_slugs: resolved(&limit.provider, &provider), ..Limit::clone(limit) };
+    limit.default_to_zone(catalog.policies.time_zone);
+    Arc::new(limit)
 }

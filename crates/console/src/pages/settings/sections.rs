@@ -4,8 +4,8 @@ use serde_json::Value;
 use tidegate_admin::api::ProviderOutline;
 use tidegate_spec::process::console::Binding;
 use tidegate_spec::resource::{
-    Defaults, EndpointConfig, ExperimentConfig, GuardrailConfig, IssuerConfig, ModelClass, ModelConfig, NameConfig, OrganisationConfig, PoolConfig,
-    ProviderConfig, WorkspaceConfig,
+    Defaults, EndpointConfig, ExperimentConfig, GuardrailConfig, IssuerConfig, ModelClass, ModelConfig, NameConfig, OrganisationConfig,
+    PoolConfig, ProviderConfig, WorkspaceConfig,
 };
 use tidegate_spec::schema::of;
 
@@ -285,6 +285,7 @@ pub(super) const SECTIONS: &[Section] = &[
             "rules.spend_alert_factor",
             "model",
             "mode",
+            "time_zone",
         ],
         ..OTHER
     },

@@ -7,15 +7,19 @@ mod day;
 
 use std::collections::BTreeSet;
 use std::ops::Range;
+use std::sync::Arc;
 
 use axum::response::Response;
+use foldhash::HashMap;
 use serde_json::Value;
 use tidegate_admin::read::Spender;
 use tidegate_admin::{AdminError, Result};
 use tidegate_ledger::{Facet, Facets, ItemName, Money, Period, Row, UnixMillis, UsageTotals, tags};
+use tidegate_quota::LocalMonth;
 
 use self::day::Day;
 use super::Month;
+use super::coverage::Coverage;
 use crate::context::{Context, CsvFile};
 use crate::csv::{self, NAMES_AT_ONCE};
 use crate::data::Slice;
@@ -53,8 +57,9 @@ struct Metered {
 pub(crate) async fn download(cx: &Context<'_>) -> Result<Response> {
     let cx = &cx.recorded();
     let month = Month::of(cx)?;
+    let only_month = cx.query.get("day").is_none().then_some(month);
     let (name, days) = match cx.query.get("day") {
-        None => (month.to_string(), month.days_so_far(cx)),
+        None => (month.to_string(), Coverage::of(cx, month).await?.days(cx)),
         Some(text) => {
             let day = UnixMillis::parse_date(text).ok_or_else(|| AdminError::bad_request("`day` is not a date such as `2026-11-30`."))?;
             (text.to_owned(), Period::day_of(day.0).number()..Period::day_of(day.0).number() + 1)
@@ -62,14 +67,14 @@ pub(crate) async fn download(cx: &Context<'_>) -> Result<Response> {
     };
     cx.note_deleted("Daily totals and line items", &Slice::days(&[Facet::Item]).day_by_day(), &days).await?;
     let head = [&HEAD[..], &["x_PersonId", "x_PersonName"]].concat();
-    cx.stream_csv(&format!("focus-{name}"), &head, |cx, file| Box::pin(write(cx, file, days))).await
+    cx.stream_csv(&format!("focus-{name}"), &head, move |cx, file| Box::pin(write(cx, file, days, only_month))).await
 }
 
 /// Only one day is in memory at a time.
-async fn write(cx: &Context<'_>, file: &mut CsvFile, days: Range<u32>) -> Result<()> {
+async fn write(cx: &Context<'_>, file: &mut CsvFile, days: Range<u32>, only_month: Option<Month>) -> Result<()> {
     for number in days {
         let day = Day::load(cx, number).await?;
-        let times = Times::of(number);
+        let mut periods: HashMap<Arc<str>, Option<Times>> = HashMap::default();
         let mut groups = day.groups();
         loop {
             let some: Vec<(Row, Vec<Row>)> = groups.by_ref().take(NAMES_AT_ONCE).collect();
@@ -79,12 +84,17 @@ async fn write(cx: &Context<'_>, file: &mut CsvFile, days: Range<u32>) -> Result
             let keys: BTreeSet<String> = some.iter().map(|(row, _)| row.facets.key.to_string()).collect();
             let names = cx.data.key_names(keys).await?;
             for (Row { mut facets, totals, .. }, items) in some {
+                let times = periods.entry(Arc::clone(&facets.month)).or_insert_with(|| {
+                    let local = LocalMonth::of_usage(&facets.month, Month::containing(Period::Day(number).begins_ms()).0);
+                    only_month.is_none_or(|month| month.0 == local.month).then(|| Times::of(number, local))
+                });
+                let Some(times) = times else { continue };
                 let person = cx.data.spender(&facets.key);
                 facets.key = spenders::shown_key(cx, &facets.key, person.as_ref()).into();
                 let key_name = names.get(&*facets.key).map_or(&*facets.key, String::as_str);
                 let Spender { id, name } = person.unwrap_or_default();
                 for charge in charges(&totals, &items) {
-                    file.write(csv::line(row(&times, &facets, key_name, &charge).iter().chain([&id, &name]))).await;
+                    file.write(csv::line(row(times, &facets, key_name, &charge).iter().chain([&id, &name]))).await;
                 }
             }
         }
@@ -92,13 +102,14 @@ async fn write(cx: &Context<'_>, file: &mut CsvFile, days: Range<u32>) -> Result
     Ok(())
 }
 
-/// The start and the end of a day's billing period, and of the day.
+/// The start and the end of a billing period, and of its part of a day in UTC.
 struct Times([String; 4]);
 
 impl Times {
-    fn of(day: u32) -> Self {
-        let month = Month::containing(Period::Day(day).begins_ms()).days();
-        Self([month.start, month.end, day, day + 1].map(|day| format::utc(Period::Day(day).begins_ms(), "%Y-%m-%dT%H:%M:%SZ")))
+    fn of(day: u32, LocalMonth { month, zone }: LocalMonth) -> Self {
+        let Range { start, end } = month.span_ms(zone);
+        let [day_start, day_end] = [day, day + 1].map(|day| Period::Day(day).begins_ms().clamp(start, end));
+        Self([start, end, day_start, day_end].map(|at_ms| format::utc(at_ms, "%Y-%m-%dT%H:%M:%SZ")))
     }
 }
 
@@ -283,8 +294,15 @@ mod tests {
     fn a_row_has_the_quantity_and_the_price_of_its_line_item() {
         let facets = Facets { tags: "team=a;feature=b".into(), ..Facets::default() };
         let tokens = item("prompt_tokens@2000000", 1_500, "0.003", "0");
-        let fields: BTreeMap<_, _> =
-            HEAD.into_iter().zip(row(&Times::of(20_058), &facets, "", &charges(&UsageTotals::default(), &[tokens])[0])).collect();
+        let fields: BTreeMap<_, _> = HEAD
+            .into_iter()
+            .zip(row(
+                &Times::of(20_058, LocalMonth::containing(20_058 * 86_400_000, tidegate_quota::TimeZone::UTC)),
+                &facets,
+                "",
+                &charges(&UsageTotals::default(), &[tokens])[0],
+            ))
+            .collect();
         let names = ["ConsumedQuantity", "PricingQuantity", "PricingUnit", "ListUnitPrice", "ListCost", "BillingPeriodEnd", "Tags"];
         let expected = ["1500", "0.0015", "1000000 Tokens", "2", "0.003", "2025-01-01T00:00:00Z", r#"{"team":"a","feature":"b"}"#];
         assert_eq!(names.map(|name| &*fields[name]), expected);

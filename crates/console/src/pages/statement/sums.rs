@@ -5,9 +5,9 @@ use serde::Serialize;
 use tidegate_admin::Result;
 use tidegate_ledger::{Facet, Money, Row, UsageTotals, tags};
 
-use super::{Dimension, Month};
+use super::Dimension;
+use super::coverage::Coverage;
 use crate::context::Context;
-use crate::data::Slice;
 use crate::market::exact;
 use crate::pages::spenders;
 use crate::tally::{NameId, Names, Tally};
@@ -46,18 +46,18 @@ pub(super) struct Figures {
 
 impl Sums {
     /// Of the month, and the one before it.
-    pub(super) async fn load(cx: &Context<'_>, month: Month, by: &[Dimension]) -> Result<Self> {
+    pub(super) async fn load(cx: &Context<'_>, months: &[Coverage; 2], by: &[Dimension]) -> Result<Self> {
         let mut people = HashMap::default();
         let mut tally = Tally::default();
         let mut facets = facets_of(by);
-        add_months(cx, month, by, &facets, &mut tally, &mut people).await?;
+        add_months(cx, months, by, &facets, &mut tally, &mut people).await?;
 
         // Totals of end users lack the requests that name nobody. Those get an empty name, so that every statement has the same total.
         if let Some(at) = by.iter().position(|dimension| dimension.facet == Facet::User) {
             // Read second, so that what has arrived meanwhile is in the rest.
             let mut rest = Tally::default();
             facets.retain(|facet| *facet != Facet::User);
-            add_months(cx, month, by, &facets, &mut rest, &mut people).await?;
+            add_months(cx, months, by, &facets, &mut rest, &mut people).await?;
             for (mut names, of_user) in tally.iter() {
                 names[at] = "";
                 rest.entry(names).subtract(of_user);
@@ -104,16 +104,15 @@ pub(super) fn facets_of(by: &[Dimension]) -> Vec<Facet> {
 /// A dimension whose facet is not among `facets` gets empty names.
 async fn add_months(
     cx: &Context<'_>,
-    month: Month,
+    [month, before]: &[Coverage; 2],
     by: &[Dimension],
     facets: &[Facet],
     tally: &mut Tally<3, Figures>,
     people: &mut HashMap<String, String>,
 ) -> Result<()> {
-    let slice = Slice::days(facets);
     let has_keys = facets.contains(&Facet::Key);
     let has_people = by.iter().any(|dimension| dimension.name == "person");
-    for (month, figures_of) in [(month, Figures::of as fn(&UsageTotals) -> Figures), (month.before(), Figures::of_month_before)] {
+    for (month, figures_of) in [(month, Figures::of as fn(&UsageTotals) -> Figures), (before, Figures::of_month_before)] {
         let mut add = |row: &Row| {
             let person = if has_keys { cx.data.spender(&row.facets.key) } else { None };
             let mut names = [""; 3];
@@ -130,7 +129,7 @@ async fn add_months(
                 people.insert(person.id, person.name);
             }
         };
-        cx.data.scan(&slice, &month.days_so_far(cx), &mut add).await?;
+        month.scan(cx, facets, &mut add).await?;
     }
     Ok(())
 }

@@ -301,7 +301,10 @@ impl ShareTable {
             Scope::Organisation => Kind::Organisation,
         };
         let configured = self.configured(state, kind, &name.owner)?;
-        let limit = configured.limits.iter().find(|limit| limit.global && name.is_of(limit)).cloned();
+        let mut limit = configured.limits.iter().find(|limit| limit.global && name.is_of(limit)).cloned();
+        if let Some(limit) = &mut limit {
+            limit.default_to_zone(self.configured(state, Kind::Defaults, "mesh").and_then(|defaults| defaults.time_zone));
+        }
         match state.get(Kind::TopUps, &name.owner).filter(|_| kind == Kind::Organisation && name.is_of(&Limit::credits(0))) {
             Some(top_ups) => TopUps::read(&top_ups.body).beside(limit.map(|limit| limit.amount)).map(Limit::credits),
             None => limit,

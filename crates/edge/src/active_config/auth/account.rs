@@ -10,7 +10,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use tidegate_ledger::Fee;
-use tidegate_quota::{Bucket, CommonNames, Limit, LimitSet, Shares, StoreDown, Subject, User};
+use tidegate_quota::{Bucket, CommonNames, Limit, LimitSet, Shares, StoreDown, Subject, TimeZone, User};
 
 use super::people::{Grant, OTHER_WORKSPACE, Person};
 use super::restrictions::OwnerPolicy;
@@ -36,6 +36,8 @@ pub(crate) struct Owners {
     rules: RuleCompiler,
     /// The operator's own data regions.
     pub(super) jurisdictions: Vec<(String, Vec<String>)>,
+    /// Of the limits that have none.
+    time_zone: Option<TimeZone>,
     /// Whether any level above a key has `allowed_addresses`.
     pub(super) limits_addresses: bool,
     /// What the names in restrictions mean.
@@ -53,6 +55,7 @@ impl PartialEq for Owners {
             && self.issuers == other.issuers
             && self.rules == other.rules
             && self.jurisdictions == other.jurisdictions
+            && self.time_zone == other.time_zone
             && self.restrictions == other.restrictions
     }
 }
@@ -160,6 +163,7 @@ impl Owners {
             limits_addresses: of_teams.chain(of_mappings).chain([&config.defaults.rules]).any(|rules| rules.allowed_addresses.is_some()),
             rules,
             jurisdictions: config.defaults.jurisdictions.clone(),
+            time_zone: config.defaults.time_zone,
             issuers: config.issuers.clone(),
             restrictions: Restrictions::with_names(&config.defaults.preferences, Arc::clone(&known)),
             known,
@@ -292,6 +296,7 @@ impl Account {
         let shared = workspace.into_iter().flat_map(|one| &one.limits).chain(organisation.into_iter().flat_map(|one| &one.limits));
         let mut limits: Vec<Limit> = own.policy.own.limits.iter().cloned().chain(of_person).chain(shared.cloned()).collect();
         for limit in &mut limits {
+            limit.default_to_zone(owners.time_zone);
             limit.model_slugs = resolved(limit.model.as_deref(), |name| Some(owners.known.restricted(name)));
             limit.fallback = limit.fallback.as_deref().map(|name| owners.known.restricted(name).into());
             limit.provider_slugs = resolved(limit.provider.as_deref(), |name| owners.known.provider_slug(name));

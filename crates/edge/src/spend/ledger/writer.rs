@@ -472,7 +472,7 @@ fn beginning<T>(opening: &Opening, tell: impl FnOnce(&Beginning<'_>) -> T) -> T 
         api: context.arrived.api.as_str(),
         tags: context.hints.tags.as_deref().unwrap_or_default(),
         requested: context.recorded_name(context.model),
-        month: "",
+        month: &context.month,
         end_user_budgets: &opening.end_user_budgets,
     })
 }

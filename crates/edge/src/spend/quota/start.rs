@@ -13,7 +13,7 @@ use tidegate_ledger::{Facet, Filter, Period as SumPeriod, Retention, Row, UsageT
 use tidegate_proto::v1::UsageQuestion;
 use tidegate_quota::{
     Bucket, Funding, Limit, MemoryStore, Meter, Period, QuotaStore, RedisOptions, RedisStore, Scope, SpentEntry, StoreError, SystemClock,
-    Window,
+    TimeZone, Window,
 };
 use tonic::Status;
 
@@ -442,7 +442,12 @@ impl<'a> Counted<'a> {
             limit,
             is_marked,
             providers: limit.provider.as_deref().map(|group| counted.map(|one| one.info.name.as_str()).chain([group]).collect()),
-            named: limit.model.iter().flat_map(|group| group.split(',')).filter_map(|name| Some(&*state.model(state.snapshot.model(name)?).slug)).collect(),
+            named: limit
+                .model
+                .iter()
+                .flat_map(|group| group.split(','))
+                .filter_map(|name| Some(&*state.model(state.snapshot.model(name)?).slug))
+                .collect(),
             free: (!limit.dimension.is_spend()).then(free),
             bound: spent.bound,
         }
@@ -488,7 +493,7 @@ fn sources_of(account: &Account, key: &str, bucket: &Bucket, spent: &Spent<'_>) 
     let unmarked = match account.limits.as_ref().and_then(|limits| limits.user()) {
         // All that was spent below feature level 8 is at most there by name and UTC day, and without models.
         Some(user) => {
-            let is_utc = limit.utc_offset_minutes == 0 && limit.time_zone.is_none();
+            let is_utc = limit.utc_offset_minutes == 0 && limit.time_zone.is_none_or(|zone| zone == TimeZone::UTC);
             let is_by_day = is_utc && limit.model.is_none() && limit.provider.is_none() && limit.dimension.is_spend();
             is_by_day.then(|| Filter { user: Some(user.to_owned()), ..filter })
         }

@@ -10,7 +10,7 @@ use crate::tally::{NameId, Names, Tally};
 pub(super) struct Day {
     names: Names,
     /// Sorted by their names, so the totals of a group come before its line items.
-    sums: Vec<([NameId; 8], Figures)>,
+    sums: Vec<([NameId; 9], Figures)>,
 }
 
 #[derive(Default)]
@@ -25,7 +25,7 @@ struct Figures {
 impl Day {
     pub(super) async fn load(cx: &Context<'_>, day: u32) -> Result<Self> {
         let days = day..day + 1;
-        let mut tally = Tally::<8, Figures>::default();
+        let mut tally = Tally::<9, Figures>::default();
         // Items first: what arrives between the two reads is then a charge without line items, and never a negative one.
         let mut add_item = |Row { facets, totals, .. }: &Row| {
             if !facets.item.is_empty() {
@@ -56,15 +56,15 @@ impl Day {
     }
 
     /// `None` for line items without totals.
-    fn rows_of(&self, group: &[([NameId; 8], Figures)]) -> Option<(Row, Vec<Row>)> {
+    fn rows_of(&self, group: &[([NameId; 9], Figures)]) -> Option<(Row, Vec<Row>)> {
         let ((names, sum), items) = group.split_first()?;
-        let [model, provider, key, organisation, workspace, region, tags, item] = names.map(|name| self.names.shared(name));
+        let [model, provider, key, organisation, workspace, region, tags, month, item] = names.map(|name| self.names.shared(name));
         if !item.is_empty() {
             return None;
         }
-        let facets = Facets { model, provider, key, organisation, workspace, region, tags, ..Facets::default() };
+        let facets = Facets { model, provider, key, organisation, workspace, region, tags, month, ..Facets::default() };
         let totals = UsageTotals { charged: sum.amount, fee: sum.fee, own_key_cost: sum.own_key_cost, ..UsageTotals::default() };
-        let item = |(names, sum): &([NameId; 8], Figures)| Row {
+        let item = |(names, sum): &([NameId; 9], Figures)| Row {
             period: Period::Total,
             facets: Facets { item: self.names.shared(names[ITEM]), ..Facets::default() },
             totals: UsageTotals { quantity: sum.quantity, cost: sum.amount, own_key_cost: sum.own_key_cost, ..UsageTotals::default() },
@@ -74,6 +74,15 @@ impl Day {
 }
 
 /// In the order of the file.
-const BY: [Facet; 8] =
-    [Facet::Model, Facet::Provider, Facet::Key, Facet::Organisation, Facet::Workspace, Facet::Region, Facet::Tags, Facet::Item];
-const ITEM: usize = 7;
+const BY: [Facet; 9] = [
+    Facet::Model,
+    Facet::Provider,
+    Facet::Key,
+    Facet::Organisation,
+    Facet::Workspace,
+    Facet::Region,
+    Facet::Tags,
+    Facet::Month,
+    Facet::Item,
+];
+const ITEM: usize = 8;

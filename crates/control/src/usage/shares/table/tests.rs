@@ -17,12 +17,12 @@ fn read(kind: Kind, body: &[u8]) -> Declared {
     let text = std::str::from_utf8(body).unwrap();
     match (kind, text.split_once('=')) {
         (Kind::Defaults, Some(("regions", names))) => {
-            Declared { regions: names.split(',').map(str::to_owned).collect(), limits: Vec::new() }
+            Declared { regions: names.split(',').map(str::to_owned).collect(), ..Declared::default() }
         }
         (_, Some((dimension, amount))) => {
             let dimension = Dimension::from_word(dimension).unwrap();
             let limit = Limit { global: true, ..Limit::new(Scope::Organisation, dimension, amount.parse().unwrap()) };
-            Declared { limits: vec![limit], regions: Vec::new() }
+            Declared { limits: vec![limit], ..Declared::default() }
         }
         _ => Declared::default(),
     }
