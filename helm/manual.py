@@ -54,6 +54,7 @@ DECLARED = (
     "organisations",
     "workspaces",
     "role_bindings",
+    "exchange_rates",
     "presets",
     "guardrails",
     "classes",

@@ -117,6 +117,7 @@ pub(crate) fn of_reading(reading: document::Reading<File>, environment: &Environ
             Kind::Model
             | Kind::Class
             | Kind::Name
+            | Kind::ExchangeRate
             | Kind::Experiment
             | Kind::Pool
             | Kind::Guardrail

@@ -125,6 +125,8 @@ pub(crate) enum Right {
     ChangePeople,
     /// Change organisations or workspaces.
     ChangeTeams,
+    /// Enter exchange rates. They hold for the whole mesh, so it counts only in that scope.
+    EnterRates,
     /// The cluster, its configuration and the audit log.
     ReadMesh,
     /// Drain, pin, revert, and change settings.
@@ -144,6 +146,7 @@ impl Rights {
             Right::ChangeAllKeys => matches!(role, Role::Admin(AdminRole::KeyAdmin) | Role::Owner),
             Right::ChangePeople => *role == Role::Admin(AdminRole::KeyAdmin),
             Right::ChangeTeams => matches!(role, Role::Admin(AdminRole::Operator) | Role::Owner),
+            Right::EnterRates => matches!(role, Role::Admin(AdminRole::Operator) | Role::Finance),
             Right::ReadMesh => matches!(role, Role::Admin(_)),
             Right::Operate => *role == Role::Admin(AdminRole::Operator),
             Right::ChangeSecrets => *role == Role::Admin(AdminRole::SecretAdmin),
@@ -179,6 +182,7 @@ impl Right {
             Right::ChangeAllKeys => "`owner` or `key-admin`",
             Right::ChangePeople => "`key-admin`",
             Right::ChangeTeams => "`owner` of the organization, or `operator`",
+            Right::EnterRates => "`finance` for all organizations, or `operator`",
             Right::ReadMesh => "a role of the admin API, such as `viewer`",
             Right::Operate => "`operator`",
             Right::ChangeSecrets => "`secret-admin`",

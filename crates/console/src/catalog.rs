@@ -95,6 +95,8 @@ pub struct Policies {
     pub has_experiments: bool,
     /// Whether any pool is.
     pub has_pools: bool,
+    /// Of all months.
+    pub exchange_rates: Vec<tidegate_spec::resource::ExchangeRate>,
     /// `defaults.time_zone`.
     pub time_zone: Option<tidegate_quota::TimeZone>,
     /// `defaults.max_key_lifetime`.

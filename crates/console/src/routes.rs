@@ -79,6 +79,7 @@ pub(crate) const ROUTES: &[Route] = routes! {
     GET "/usage" Read => usage::page;
     GET "/statement" Read => statement::page;
     GET "/statement/focus" Read => statement::focus::download;
+    POST "/statement/rate" EnterRates => statement::currency::enter_rate;
     GET "/credits" Read => credits::page;
     POST "/credits" Operate => credits::add;
     GET "/budgets" Read => budgets::page;

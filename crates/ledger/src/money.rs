@@ -45,6 +45,11 @@ impl Money {
 
     /// `ppm` parts per million of the amount, rounded to the nearest pico-dollar, halves away from zero.
     pub fn share_ppm(self, ppm: u32) -> Money {
+        self.times_millionths(ppm.into())
+    }
+
+    /// The same for a factor of any size.
+    pub fn times_millionths(self, ppm: u64) -> Money {
         if ppm == 0 {
             return Money::ZERO;
         }

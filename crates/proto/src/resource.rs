@@ -43,6 +43,8 @@ pub enum Kind {
     Pool,
     /// A role in the console, for groups or people.
     RoleBinding,
+    /// What a US dollar is worth in other currencies, under the name of a month.
+    ExchangeRate,
     /// Somebody who signs in with an identity provider; body is `Person`.
     Person,
     /// A client's key; body is `Key`.
@@ -64,7 +66,7 @@ pub struct UnknownKind(pub String);
 
 impl Kind {
     /// Every kind, in order.
-    pub const ALL: [Kind; 22] = [
+    pub const ALL: [Kind; 23] = [
         Kind::Defaults,
         Kind::Routing,
         Kind::Provider,
@@ -81,6 +83,7 @@ impl Kind {
         Kind::Experiment,
         Kind::Pool,
         Kind::RoleBinding,
+        Kind::ExchangeRate,
         Kind::Person,
         Kind::Key,
         Kind::Override,
@@ -108,6 +111,7 @@ impl Kind {
             Kind::Experiment => "experiment",
             Kind::Pool => "pool",
             Kind::RoleBinding => "role_binding",
+            Kind::ExchangeRate => "exchange_rate",
             Kind::Person => "person",
             Kind::Key => "key",
             Kind::Override => "override",

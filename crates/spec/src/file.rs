@@ -14,8 +14,8 @@ use crate::process::{
     Operations, QuotaConfig, StorageConfig, Telemetry, WorkerConfig, default_region,
 };
 use crate::resource::{
-    Defaults, EndpointConfig, ExperimentConfig, GuardrailConfig, IssuerConfig, JsonObject, KeyConfig, ModelClass, ModelConfig, NameConfig,
-    OrganisationConfig, PoolConfig, ProviderConfig, WorkspaceConfig,
+    Defaults, EndpointConfig, ExchangeRates, ExperimentConfig, GuardrailConfig, IssuerConfig, JsonObject, KeyConfig, ModelClass,
+    ModelConfig, NameConfig, OrganisationConfig, PoolConfig, ProviderConfig, WorkspaceConfig,
 };
 use crate::value::{Checked, Named, SecretRef};
 
@@ -88,6 +88,8 @@ pub struct File {
     pub workspaces: Named<WorkspaceConfig>,
     /// Roles in the console for people who sign in with OpenID Connect, by name. They add to `console.bindings`, and change without a restart.
     pub role_bindings: Named<Binding>,
+    /// The rates at which statements show other currencies, by month (`2027-01`).
+    pub exchange_rates: Named<ExchangeRates>,
     /// API keys, by name. The file holds only digests. `tidegate key new` generates a key and its digest.
     pub keys: Named<KeyConfig>,
     /// Secret for the keyed hash of API keys, which makes leaked digests useless: `env:NAME` or `file:PATH`.

@@ -12,8 +12,8 @@ use crate::document::{Node, Place};
 use crate::file::{CatalogChoice, File};
 use crate::process::console::Binding;
 use crate::resource::{
-    Defaults, EndpointConfig, GuardrailConfig, IssuerConfig, KeyConfig, ModelConfig, NameConfig, OrganisationConfig, PoolConfig, PresetConfig,
-    ProviderConfig, ServiceConfig, WorkspaceConfig, attach_names,
+    Defaults, EndpointConfig, ExchangeRate, GuardrailConfig, IssuerConfig, KeyConfig, ModelConfig, NameConfig, OrganisationConfig,
+    PoolConfig, PresetConfig, ProviderConfig, ServiceConfig, WorkspaceConfig, attach_names,
 };
 use crate::validator::{Names, Sealed, Validator};
 
@@ -57,6 +57,16 @@ pub struct MeshConfig {
 }
 
 impl MeshConfig {
+    /// Gives each model the names that point at it at `now`.
+    pub fn attach_names(&mut self, now: u64) {
+        attach_names(&self.policies.names, &mut self.models, now);
+    }
+
+    /// When the next name moves, in Unix seconds.
+    pub fn next_move_after(&self, now: u64) -> Option<u64> {
+        self.policies.names.iter().filter_map(|name| Some(name.next.as_ref()?.from)).filter(|from| *from > now).min()
+    }
+
     /// The providers that only other regions reach.
     pub fn unreachable_providers(&self) -> impl Iterator<Item = &ProviderConfig> {
         self.unreachable.iter().map(|unreachable| &unreachable.provider)
@@ -78,6 +88,8 @@ pub struct Policies {
     pub pools: Vec<(String, PoolConfig)>,
     /// The models to try after a model, by its slug.
     pub fallbacks: Vec<(String, Vec<String>)>,
+    /// For statements.
+    pub exchange_rates: Vec<ExchangeRate>,
     /// The servers that guardrails and alerts call.
     pub services: Vec<ServiceConfig>,
 }
@@ -116,7 +128,8 @@ impl Validator<'_> {
         let mut providers = self.providers(&file.providers, root.get("providers"));
         let services = take_services(&mut providers);
         let mut models = self.models(&file.models, root.get("models"));
-        let shipped = (file.catalog == Some(CatalogChoice::Shipped)).then(|| self.shipped(file, &endpoints, &mut providers, &mut models, root));
+        let shipped =
+            (file.catalog == Some(CatalogChoice::Shipped)).then(|| self.shipped(file, &endpoints, &mut providers, &mut models, root));
         self.models_of_services(&providers, &mut models, root);
         let declared_names = self.names(&file.names, &models, &names_of(&providers, &models), root.get("names"));
         attach_names(&declared_names, &mut models, tidegate_runtime::Clock::start().unix_seconds());
@@ -190,6 +203,7 @@ impl Validator<'_> {
                 experiments: self.experiments(&file.experiments, &file.workspaces, &models, &endpoints, &names, root.get("experiments")),
                 pools: self.pools(&file.pools, &file.workspaces, &providers, &endpoints, &names, root.get("pools")),
                 names: declared_names,
+                exchange_rates: self.exchange_rates(&file.exchange_rates, root.get("exchange_rates")),
                 ..self.policies(file, services, &names, root)
             },
             issuers: self.issuers(&file.issuers, &file.workspaces, &names, root.get("issuers")),

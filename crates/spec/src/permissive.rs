@@ -179,6 +179,7 @@ fn restricts(kind: Kind) -> bool {
         | Kind::Endpoint
         | Kind::Class
         | Kind::Name
+        | Kind::ExchangeRate
         | Kind::Experiment
         | Kind::Person
         | Kind::Override

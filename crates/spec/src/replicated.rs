@@ -16,8 +16,8 @@ use crate::file::File;
 use crate::mesh::{Check, MeshConfig};
 use crate::resource::provider::{exposure, tls};
 use crate::resource::{
-    CredentialConfig, Defaults, EndpointConfig, ExperimentConfig, KeyPolicy, NameConfig, OrganisationConfig, ProviderConfig, WorkspaceConfig,
-    section_of,
+    CredentialConfig, Defaults, EndpointConfig, ExperimentConfig, KeyPolicy, NameConfig, OrganisationConfig, ProviderConfig,
+    WorkspaceConfig, section_of,
 };
 use crate::validator::{Disabled, Files, OpenSealed, Sealed, Secrets, Validator, placeholder, validate_body};
 
@@ -283,6 +283,7 @@ pub fn shared_limits(kind: Kind, body: &[u8]) -> SharedLimits {
         | Kind::Preset
         | Kind::Class
         | Kind::Name
+        | Kind::ExchangeRate
         | Kind::Experiment
         | Kind::Pool
         | Kind::Guardrail

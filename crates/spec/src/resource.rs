@@ -3,6 +3,7 @@
 mod cache_prices;
 mod defaults;
 mod endpoint;
+mod exchange_rate;
 mod experiment;
 mod guardrail;
 mod issuer;
@@ -22,6 +23,7 @@ use tidegate_proto::Kind;
 
 pub use defaults::Defaults;
 pub use endpoint::{EndpointConfig, Prior};
+pub use exchange_rate::{ExchangeRate, ExchangeRates};
 pub use experiment::ExperimentConfig;
 pub use guardrail::{ExternalCheck, GuardrailConfig, OnError, Scan};
 pub use issuer::{Authority, ClaimMapping, DirectoryGroups, EmailVerification, IssuerConfig, KeySource, LoginClient, ScimConfig};
@@ -58,6 +60,7 @@ pub fn section_of(kind: Kind) -> &'static str {
         Kind::Experiment => "experiments",
         Kind::Pool => "pools",
         Kind::RoleBinding => "role_bindings",
+        Kind::ExchangeRate => "exchange_rates",
         Kind::Key => "keys",
         // These are never in files.
         Kind::Person => "people",

@@ -96,6 +96,7 @@ fn catalog_of(mesh: &MeshConfig, countries: &BTreeMap<String, String>) -> Result
         alerts: mesh.defaults.rules.alerts.clone(),
         trust_user: mesh.defaults.rules.trust_user,
         has_experiments: !mesh.policies.experiments.is_empty(),
+        exchange_rates: mesh.policies.exchange_rates.clone(),
         time_zone: mesh.defaults.time_zone,
         max_key_lifetime: mesh.defaults.max_key_lifetime,
         has_pools: !mesh.policies.pools.is_empty(),
@@ -163,7 +164,10 @@ impl Owners {
         let organisation = organisation.and_then(|name| self.organisations.get(name));
         let levels = organisation.into_iter().chain(workspace.and_then(|name| self.workspaces.get(name))).chain(own);
         let all = levels.fold(Arc::clone(&self.defaults), |above, level| above.with_owner(level));
-        KeyAccess { preferences: Arc::clone(&all.preferences), allows: Box::new(move |snapshot, model| all.allows_any_name(snapshot, model)) }
+        KeyAccess {
+            preferences: Arc::clone(&all.preferences),
+            allows: Box::new(move |snapshot, model| all.allows_any_name(snapshot, model)),
+        }
     }
 }
 

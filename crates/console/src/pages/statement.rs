@@ -1,6 +1,7 @@
 //! The statement of a month: charges by up to three dimensions, beside those of the month before.
 
 mod coverage;
+pub(crate) mod currency;
 pub(crate) mod focus;
 mod month;
 mod sums;
@@ -15,6 +16,7 @@ use serde::Serialize;
 use tidegate_admin::api::CreditBalance;
 use tidegate_admin::{AdminError, Result};
 use tidegate_ledger::{Facet, Money, Period, tags};
+use tidegate_spec::resource::ExchangeRate;
 
 use self::coverage::Coverage;
 pub(super) use self::month::Month;
@@ -25,7 +27,7 @@ use crate::access::Right;
 use crate::context::{Context, CsvFile, Format, Page};
 use crate::csv::{self, NAMES_AT_ONCE};
 use crate::data::Slice;
-use crate::market::Growth;
+use crate::market::{Growth, exact};
 use crate::params::{Choice, choice};
 use crate::ui::{self, Paging, format};
 
@@ -37,6 +39,9 @@ struct Statement {
     time_zones: Vec<&'static str>,
     /// Whether the month is over, no region is behind, and no restore or lost edge has left a gap in it.
     complete: bool,
+    /// That of `charged_converted`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    currency: Option<Currency>,
     by: Vec<String>,
     total: Line,
     /// With several dimensions, one for each value of the first. The highest charge first.
@@ -57,6 +62,26 @@ struct Line {
     person_name: Option<String>,
     #[serde(flatten)]
     figures: Figures,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    charged_converted: Option<Exact>,
+}
+
+#[derive(Clone, Copy, Serialize)]
+struct Exact(#[serde(serialize_with = "exact")] Money);
+
+#[derive(Serialize)]
+struct Currency {
+    code: String,
+    per_dollar: String,
+}
+
+/// What all lines of a CSV file have in common.
+struct CsvForm {
+    month: Month,
+    by: Vec<Dimension>,
+    /// Only an installation with a time zone has this column.
+    time_zone: Option<String>,
+    rate: Option<ExchangeRate>,
 }
 
 /// What lines are told apart by.
@@ -87,6 +112,7 @@ pub(crate) const FACETS: [Choice<Facet>; 11] = [
 pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let month = Month::of(cx)?;
     let by = dimensions(cx)?;
+    let rate = currency::chosen(cx, month)?;
     let is_deleted = note_deleted(cx, month, &by).await?;
     let is_over = month.is_over(cx);
     let months = [Coverage::of(cx, month).await?, Coverage::of(cx, month.before()).await?];
@@ -97,11 +123,11 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let complete = !note_restores(cx, &days) && !has_gaps && !is_deleted && is_over && cx.regions.iter().all(|region| !region.behind);
     let mut sums = Sums::load(cx, &months, &by).await?;
     if cx.format()? == Format::Csv {
-        let extra = Vec::from_iter(is_local.then(|| ("time_zone".to_owned(), time_zones.join(" "))));
-        let head: Vec<String> = csv_head(&by).into_iter().chain(extra.iter().map(|(name, _)| name.clone())).collect();
+        let form = CsvForm { month, by, time_zone: is_local.then(|| time_zones.join(" ")), rate };
+        let head = csv_head(&form);
         let head: Vec<&str> = head.iter().map(String::as_str).collect();
         let name = format!("statement-{month}");
-        return cx.stream_csv(&name, &head, move |cx, file| Box::pin(write_csv(cx, file, month, by, sums, extra))).await;
+        return cx.stream_csv(&name, &head, move |cx, file| Box::pin(write_csv(cx, file, form, sums))).await;
     }
 
     let mut subtotals = if by.len() > 1 { sums.subtotals() } else { Vec::new() };
@@ -120,14 +146,17 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
         &sums.lines
     };
     let key_names = cx.key_names(keys_of(&sums, &by, shown)).await;
-    let rows = shown.iter().map(|sum| line(cx, &sums, &by, sum, &key_names)).collect();
-    let subtotals = subtotals.iter().map(|sum| line(cx, &sums, &by[..1], sum, &key_names)).collect();
+    let converted = |line: Line| Line { charged_converted: rate.as_ref().map(|rate| Exact(rate.convert(line.figures.charged))), ..line };
+    let rows = shown.iter().map(|sum| converted(line(cx, &sums, &by, sum, &key_names))).collect();
+    let subtotals = subtotals.iter().map(|sum| converted(line(cx, &sums, &by[..1], sum, &key_names))).collect();
+    let currencies = currency::rates(cx, month)?;
     let data = Statement {
         month: month.to_string(),
         time_zones,
         complete,
+        currency: rate.as_ref().map(|rate| Currency { code: rate.currency.clone(), per_dollar: rate.per_dollar() }),
         by: by.iter().map(|dimension| dimension.name.clone()).collect(),
-        total: Line { figures: sums.total, ..Line::default() },
+        total: converted(Line { figures: sums.total, ..Line::default() }),
         subtotals,
         rows,
         credits: cx
@@ -143,7 +172,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
             a.button href=(cx.link("/statement/focus").with("month", month)) { "Download FOCUS" }
         },
         body: html! {
-            (filters(cx, month, &by, tag_names))
+            (filters(cx, month, &by, tag_names, &currencies))
             @if !data.credits.is_empty() {
                 @let note = if data.credits.len() > CREDITS_SHOWN { "The Credits page has the other organizations." } else { "" };
                 (ui::card("Prepaid credits", note, credits::table(cx, month, &data.credits[..data.credits.len().min(CREDITS_SHOWN)])))
@@ -155,7 +184,9 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
                 @if data.total.figures.estimated > Money::ZERO {
                     p.note { (ui::money(data.total.figures.estimated)) " of the total is estimated, because providers reported no usage for interrupted or broken responses." }
                 }
+                @if let Some(Currency { code, per_dollar }) = &data.currency { p.note { "1 US dollar is " (per_dollar) " " (code) " in this month." } }
             }
+            (currency::form(cx, month, rate.as_ref()))
         },
         ..Page::default()
     })
@@ -229,6 +260,7 @@ fn line(cx: &Context<'_>, sums: &Sums, by: &[Dimension], (names, figures): &Sum,
         key_name: id("key").map(|key| key_names.get(key).map_or(key, String::as_str).to_owned()),
         person_name,
         figures: *figures,
+        charged_converted: None,
     }
 }
 
@@ -295,11 +327,12 @@ impl Line {
             @for amount in [figures.fee, figures.before] { td.num { (ui::money(amount)) } }
             @if is_over { td.num.muted { (format::or_dash(change, format::growth)) } }
             td.num { strong { (ui::money(figures.charged)) } }
+            @if let Some(Exact(converted)) = self.charged_converted { td.num { strong { (currency::amount(converted)) } } }
         }
     }
 }
 
-fn filters(cx: &Context<'_>, month: Month, by: &[Dimension], mut tag_names: BTreeSet<String>) -> Markup {
+fn filters(cx: &Context<'_>, month: Month, by: &[Dimension], mut tag_names: BTreeSet<String>, rates: &[ExchangeRate]) -> Markup {
     tag_names.extend(by.iter().filter(|dimension| dimension.facet == Facet::Tags).map(|dimension| dimension.name.clone()));
     let fields = html! {
         (month.select(cx))
@@ -307,16 +340,21 @@ fn filters(cx: &Context<'_>, month: Month, by: &[Dimension], mut tag_names: BTre
             @let options = FACETS.iter().filter(|facet| facet.name != "region" || !cx.is_one_server()).map(|facet| (facet.name, facet.label)).chain(tag_names.iter().map(|name| (&**name, &**name)));
             (ui::select("by", label, options, by.get(at).map(|dimension| &*dimension.name)))
         }
+        @if !rates.is_empty() {
+            (ui::select("currency", "US dollars", rates.iter().map(|rate| (&*rate.currency, &*rate.currency)), cx.query.get("currency")))
+        }
     };
-    ui::filters(&cx.here(), &["month", "by"], fields)
+    ui::filters(&cx.here(), &["month", "by", "currency"], fields)
 }
 
 fn table(cx: &Context<'_>, data: &Statement, by: &[Dimension], month: Month) -> Markup {
     let is_over = month.is_over(cx);
     let before = format!("#{}{}", if is_over { "" } else { "All of " }, month.before().label());
     let has_people = by.iter().any(|dimension| dimension.name == "person");
+    let converted = data.currency.as_ref().map(|currency| format!("#In {}", currency.code));
     let figures = ["#Requests", "#Input", "#Output", "#Fee", &before, "#Change", "#Charged"]
         .into_iter()
+        .chain(converted.as_deref())
         .filter(|label| is_over || *label != "#Change");
     let rows = html! {
         (ui::head(&by.iter().map(|dimension| &*dimension.label).chain(figures).collect::<Vec<_>>()))
@@ -340,7 +378,7 @@ fn table(cx: &Context<'_>, data: &Statement, by: &[Dimension], month: Month) -> 
     ui::table("Charges", rows)
 }
 
-fn csv_head(by: &[Dimension]) -> Vec<String> {
+fn csv_head(CsvForm { by, time_zone, rate, .. }: &CsvForm) -> Vec<String> {
     let [has_keys, has_people] = ["key", "person"].map(|wanted| by.iter().any(|dimension| dimension.name == wanted));
     let names =
         by.iter().map(|dimension| &*dimension.name).chain(has_keys.then_some("key_name")).chain(has_people.then_some("person_name"));
@@ -354,21 +392,25 @@ fn csv_head(by: &[Dimension]) -> Vec<String> {
         "charged_month_before_usd",
         "estimated_usd",
     ];
-    ["month"].into_iter().chain(names).chain(figures).map(str::to_owned).collect()
+    let always = ["month"].into_iter().chain(names).chain(figures).chain(time_zone.as_ref().map(|_| "time_zone"));
+    let code = rate.as_ref().map(|rate| rate.currency.to_ascii_lowercase());
+    always.map(str::to_owned).chain(code.into_iter().flat_map(|code| [format!("charged_{code}"), format!("{code}_per_usd")])).collect()
 }
 
-async fn write_csv(cx: &Context<'_>, file: &mut CsvFile, month: Month, by: Vec<Dimension>, sums: Sums, extra: Vec<(String, String)>) -> Result<()> {
+async fn write_csv(cx: &Context<'_>, file: &mut CsvFile, form: CsvForm, sums: Sums) -> Result<()> {
+    let CsvForm { month, by, time_zone, rate } = form;
     let month = month.to_string();
     let has_people = by.iter().any(|dimension| dimension.name == "person");
     for lines in sums.lines.chunks(NAMES_AT_ONCE) {
         let key_names = cx.data.key_names(keys_of(&sums, &by, lines)).await?;
         for sum in lines {
-            let Line { names, key_name, person_name, figures } = line(cx, &sums, &by, sum, &key_names);
+            let Line { names, key_name, person_name, figures, .. } = line(cx, &sums, &by, sum, &key_names);
             let counts = [figures.requests, figures.prompt_tokens, figures.completion_tokens].map(|count| count.to_string());
             let amounts = [figures.cost, figures.fee, figures.charged, figures.before, figures.estimated].map(|amount| amount.to_string());
             let person_name = if has_people { person_name } else { None };
+            let converted = rate.as_ref().map(|rate| [rate.convert(figures.charged).to_string(), rate.per_dollar()]);
             let cells = [&month].into_iter().chain(&names).chain(&key_name).chain(&person_name).chain(&counts).chain(&amounts);
-            file.write(csv::line(cells.chain(extra.iter().map(|(_, value)| value)))).await;
+            file.write(csv::line(cells.chain(&time_zone).chain(converted.iter().flatten()))).await;
         }
     }
     Ok(())

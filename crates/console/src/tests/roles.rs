@@ -62,6 +62,7 @@ const TABLE: &[(&str, &str, Option<&str>, &str)] = &[
     ("/statement", "/statement?by=organisation&by=workspace&by=key", None, ALL),
     ("/statement", "/statement?scope=organisation:globex", None, "voks"),
     ("/statement/focus", "/statement/focus", None, ALL),
+    ("/statement/rate", "/statement/rate", Some("month=2024-01&currency=eur&per_dollar=0.92"), "o"),
     ("/credits", "/credits", None, ALL),
     ("/credits", "/credits?organisation=globex", None, ALL),
     ("/credits", "/credits", Some("organisation=acme&amount=5&id=a"), "o"),

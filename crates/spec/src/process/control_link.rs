@@ -218,7 +218,7 @@ fn split(address: &str) -> Option<(bool, String)> {
 }
 
 /// Sections that come from the control plane instead of the file.
-const FROM_CONTROL: [&str; 13] = [
+const FROM_CONTROL: [&str; 14] = [
     "catalog",
     "catalog_file",
     "providers",
@@ -232,6 +232,7 @@ const FROM_CONTROL: [&str; 13] = [
     "organisations",
     "workspaces",
     "role_bindings",
+    "exchange_rates",
 ];
 
 /// Default for `kek_timeout`: enough for a call to another network, with its retries.

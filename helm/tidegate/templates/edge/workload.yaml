@@ -6,7 +6,7 @@
 {{- $identity := or $follows (eq $edge.tls.source "identity") }}
 {{- $keepsVolume := eq $edge.storage.kind "volume" }}
 {{- /* An edge takes these over while it serves; a change of anything else needs new pods. */}}
-{{- $fixed := omit $config "catalog" "providers" "models" "names" "endpoints" "organisations" "organizations" "workspaces" "role_bindings" "keys" "keys_pepper" "presets" "guardrails" "classes" "experiments" "pools" "issuers" "defaults" "routing" }}
+{{- $fixed := omit $config "catalog" "providers" "models" "names" "endpoints" "organisations" "organizations" "workspaces" "role_bindings" "exchange_rates" "keys" "keys_pepper" "presets" "guardrails" "classes" "experiments" "pools" "issuers" "defaults" "routing" }}
 apiVersion: apps/v1
 # A volume that outlives its pod needs the pod's name to stay.
 kind: {{ ternary "StatefulSet" "Deployment" $keepsVolume }}

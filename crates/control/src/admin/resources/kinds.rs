@@ -68,6 +68,7 @@ kinds! {
     Experiment: resource::ExperimentConfig, "an experiment", "experiments";
     Pool: resource::PoolConfig, "a capacity pool", "capacity pools";
     RoleBinding: Binding, "a role binding of the console", "role bindings of the console";
+    ExchangeRate: resource::ExchangeRates, "the exchange rates of a month, such as `2027-01`", "exchange rates";
 }
 
 /// The typed routes of all kinds.

@@ -153,7 +153,8 @@ fn enter(draft: &mut Draft<'_>, rollout: &Rollout, stage: RolloutStage, note: St
 /// refer to them; issuers take the place of keys. An experiment has its own share and limits. All edges must count a pool alike.
 pub(crate) fn is_risky(id: &Id) -> bool {
     match id.kind() {
-        Some(Kind::Defaults | Kind::Routing | Kind::Provider | Kind::Model | Kind::Endpoint | Kind::Preset | Kind::Class | Kind::Name) | None => true,
+        Some(Kind::Defaults | Kind::Routing | Kind::Provider | Kind::Model | Kind::Endpoint | Kind::Preset | Kind::Class | Kind::Name)
+        | None => true,
         Some(
             Kind::Guardrail
             | Kind::Issuer
@@ -162,6 +163,7 @@ pub(crate) fn is_risky(id: &Id) -> bool {
             | Kind::Experiment
             | Kind::Pool
             | Kind::RoleBinding
+            | Kind::ExchangeRate
             | Kind::Credential
             | Kind::Person
             | Kind::Key

@@ -49,6 +49,7 @@ pub fn inspect(kind: Kind, body: &[u8]) -> Inspection {
         | Kind::Preset
         | Kind::Class
         | Kind::Name
+        | Kind::ExchangeRate
         | Kind::Experiment
         | Kind::Pool
         | Kind::Guardrail

@@ -30,7 +30,7 @@ pub(super) struct MeshOutline {
     /// Sections of named entries.
     pub(super) sections: [(&'static str, EntryDigests); 14],
     /// Sections that are one value each.
-    pub(super) whole: [(&'static str, Hash); 4],
+    pub(super) whole: [(&'static str, Hash); 5],
     /// The keys that are served, by the digest of each.
     pub(super) keys: BTreeMap<[u8; 32], Box<str>>,
     /// The restrictions of each key, by its name.
@@ -110,6 +110,7 @@ impl MeshOutline {
             ],
             whole: [
                 ("defaults", hash(format_args!("{:?}", mesh.defaults))),
+                ("exchange_rates", hash(format_args!("{:?}", mesh.policies.exchange_rates))),
                 ("fallbacks", hash(format_args!("{:?}", mesh.policies.fallbacks))),
                 ("routing", hash(format_args!("{:?}", mesh.settings))),
                 (PEPPER, blake3::hash(pepper.as_bytes())),
