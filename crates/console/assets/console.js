@@ -1,6 +1,7 @@
 // Everything that pages do without a reload. Reading and forms work without this script.
 
 const REFRESH_MS = 2000;
+const DOUBLE_CLICK_MS = 2000;
 
 /**
  * @template {Element} T
@@ -52,6 +53,17 @@ for (const select of all("select[data-submits]", HTMLSelectElement)) {
   });
   select.addEventListener("change", () => browsing || select.form?.requestSubmit());
 }
+
+/** The forms that were just sent. A second click could reach another control node, which lacks the first one's result. */
+const justSent = new WeakSet();
+
+document.addEventListener("submit", (event) => {
+  const form = event.target;
+  if (!(form instanceof HTMLFormElement) || form.method !== "post") return;
+  if (justSent.has(form)) return event.preventDefault();
+  justSent.add(form);
+  setTimeout(() => justSent.delete(form), DOUBLE_CLICK_MS);
+});
 
 for (const button of all("[data-copy]", HTMLButtonElement)) {
   button.addEventListener("click", async () => {

@@ -25,6 +25,7 @@ use crate::issuers::Issuers;
 use crate::oidc::Oidc;
 use crate::session::{self, Identity, Purpose, Sealer, Session, fingerprint};
 use crate::source::{Listing, Source};
+use crate::submissions::Submissions;
 
 pub(crate) struct App {
     pub(crate) config: ConsoleConfig,
@@ -37,6 +38,7 @@ pub(crate) struct App {
     pub(crate) archive: Option<Archive>,
     pub(crate) failure_log: Option<Arc<FailureLog>>,
     pub(crate) clock: Clock,
+    pub(crate) submissions: Submissions,
     /// Held between checking that a sign-in link is unused and recording its use.
     pub(crate) links: Semaphore,
     /// Whether files or batches were seen since the start. Only the edges know, and no page waits for them to draw its navigation.
@@ -60,6 +62,7 @@ impl App {
             config,
             source,
             clock,
+            submissions: Submissions::default(),
             links: Semaphore::new(1),
             has_files: AtomicBool::new(false),
             tokens,

@@ -8,6 +8,7 @@
 //! | `server`, `routes` | the listener, the headers of every response, and the table of routes with the right that each needs |
 //! | `pages` | one file per page: loads a serializable value, and renders it |
 //! | `context` | one request: its parameters, its viewer, links, and the response as HTML, JSON or CSV |
+//! | `submissions` | the responses to the forms of the last minute, for those that are sent twice |
 //! | `access`, `session`, `oidc`, `people` | roles and scopes; sealed cookies; OpenID Connect; what is stored of a sign-in |
 //! | `reader`, `data`, `latest` | what a viewer may read in a scope, which is all that pages get; the source, with caches and the demo history |
 //! | `tally` | sums by names, compact enough for every key and end user |
@@ -43,6 +44,7 @@ mod routes;
 mod server;
 mod session;
 mod source;
+mod submissions;
 mod tally;
 #[cfg(test)]
 mod tests;

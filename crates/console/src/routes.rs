@@ -12,7 +12,7 @@ use tidegate_admin::{AdminError, Result, read_body};
 use tidegate_runtime::mesh::BoxFuture;
 use tidegate_runtime::security::{Event, Kind};
 
-use crate::access::Right;
+use crate::access::{Right, Viewer};
 use crate::app::App;
 use crate::context::{Context, Format, Visit, forbidden};
 use crate::pages::{
@@ -20,6 +20,7 @@ use crate::pages::{
     policies, rankings, regions, requests, settings, setup, sign_in, statement, status, teams, usage,
 };
 use crate::params::{Link, Params};
+use crate::submissions::SubmissionId;
 use crate::ui::assets;
 
 pub(crate) struct Route {
@@ -31,8 +32,10 @@ pub(crate) struct Route {
 pub(crate) enum Handler {
     Public(for<'a> fn(&'a Visit) -> BoxFuture<'a, Result<Response>>),
     /// The right is checked in the scope of the request. A handler that acts on one key or team checks it again in the scope of that.
-    Private(Right, for<'a> fn(&'a Context<'a>) -> BoxFuture<'a, Result<Response>>),
+    Private(Right, PrivateHandler),
 }
+
+type PrivateHandler = for<'a> fn(&'a Context<'a>) -> BoxFuture<'a, Result<Response>>;
 
 macro_rules! routes {
     ($($method:ident $path:literal $($right:ident)? => $handler:path;)*) => {
@@ -163,12 +166,7 @@ async fn dispatch(app: Arc<App>, route: Option<&'static Route>, name: String, re
     result.unwrap_or_else(|error| visit.error(error))
 }
 
-async fn signed_in(
-    visit: &Visit,
-    is_change: bool,
-    right: Right,
-    handler: for<'a> fn(&'a Context<'a>) -> BoxFuture<'a, Result<Response>>,
-) -> Result<Response> {
+async fn signed_in(visit: &Visit, is_change: bool, right: Right, handler: PrivateHandler) -> Result<Response> {
     let mut viewer = visit.app.viewer_of_cookie(&visit.headers, visit.now_ms);
     if viewer.is_none() && !is_change {
         viewer = visit.app.viewer_of_bearer(&visit.headers, visit.now_ms).await;
@@ -187,9 +185,18 @@ async fn signed_in(
         let next = Link { path: visit.path.clone(), params: visit.query.clone() };
         return Ok(visit.redirect(&visit.plain_link("/sign-in").with("next", next)));
     };
+    visit.admit(&viewer).inspect_err(|error| visit.note_denial(&viewer.actor, error))?;
+    let Some(id) = SubmissionId::of(visit) else {
+        return handle(visit, viewer, right, handler).await;
+    };
+    let owned = visit.clone();
+    let response = async move { handle(&owned, viewer, right, handler).await.unwrap_or_else(|error| owned.error(error)) };
+    Ok(visit.app.submissions.once(id, response).await)
+}
+
+async fn handle(visit: &Visit, viewer: Viewer, right: Right, handler: PrivateHandler) -> Result<Response> {
     let actor = viewer.actor.clone();
     let note_denial = |error: &AdminError| visit.note_denial(&actor, error);
-    visit.admit(&viewer).inspect_err(note_denial)?;
     let context = Context::new(visit, viewer).await.inspect_err(note_denial)?;
     let result = match context.require(right).and_then(|()| visit.format()) {
         Ok(_) => handler(&context).await,

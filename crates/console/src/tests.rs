@@ -1,6 +1,7 @@
 //! The whole console over a fixture, without a socket. `testkit/conformance/console` runs it in a browser against a real mesh.
 
 pub(crate) mod fixture;
+mod forms;
 mod large_company;
 mod roles;
 mod verdict;
