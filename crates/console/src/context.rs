@@ -2,6 +2,7 @@
 
 mod admin_reads;
 mod csv_stream;
+mod forms;
 mod layout;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,6 +28,7 @@ use tidegate_runtime::client_address::ClientAddress;
 use tidegate_runtime::security::{Event, Kind, Source};
 
 pub(crate) use self::csv_stream::CsvFile;
+pub(crate) use self::forms::Confirmation;
 use crate::access::{Right, Rights, Scope, Viewer};
 pub(crate) use crate::access::{forbidden, require};
 use crate::app::App;
@@ -399,23 +401,12 @@ impl<'a> Context<'a> {
         layout::framed(self, page, None).into_response()
     }
 
-    /// The response to a form. If the input is at fault, that is `form` again, below the message.
-    pub(crate) fn or_form(&self, result: Result<Response>, title: &str, form: impl FnOnce() -> Markup) -> Result<Response> {
-        let Err(error) = &result else { return result };
-        if !error.status.is_client_error() || error.code == "conflict" || error.status == StatusCode::FORBIDDEN {
-            return result;
-        }
-        let problems =
-            if error.problems.is_empty() { vec![error.message.clone()] } else { error.problems.iter().map(ToString::to_string).collect() };
-        let body = maud::html! { (crate::ui::rejection(&self.form, &problems)) (form()) };
-        Ok((error.status, self.show(&Page { title: title.to_owned(), body, ..Page::default() })).into_response())
-    }
-
     pub(crate) fn error(&self, error: AdminError) -> Response {
         if self.format().is_ok_and(|format| format != Format::Html) {
             return error.into_response();
         }
-        let page = Page { title: title_of(&error).to_owned(), body: layout::problem(self, &error), ..Page::default() };
+        let body = maud::html! { (layout::problem(self, &error)) (self.retry_form(&error)) };
+        let page = Page { title: title_of(&error).to_owned(), body, ..Page::default() };
         (error.status, self.show(&page)).into_response()
     }
 }

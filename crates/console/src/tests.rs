@@ -43,6 +43,12 @@ impl Reply {
         serde_json::from_str(&self.text).unwrap_or_else(|_| panic!("{}: {}", self.status, self.text))
     }
 
+    /// The value of a form's field.
+    fn field(&self, name: &str) -> &str {
+        let rest = self.text.split(&format!(r#"name="{name}" value=""#)).nth(1);
+        rest.and_then(|rest| rest.split('"').next()).unwrap_or_else(|| panic!("no field `{name}`: {}", self.text))
+    }
+
     fn cookie(&self) -> String {
         self.headers["set-cookie"].to_str().unwrap().split(';').next().unwrap().to_owned()
     }
@@ -125,6 +131,14 @@ impl Harness {
 
     async fn post(&self, cookie: &str, path: &str, form: &str) -> Reply {
         self.send(Request::post(format!("{URL}{path}")).header("cookie", cookie).header("sec-fetch-site", "same-origin"), form).await
+    }
+
+    /// Sends a form that needs a confirmation, and confirms it. Returns the page that has asked for it, and the result.
+    async fn confirm(&self, cookie: &str, path: &str, form: &str) -> (Reply, Reply) {
+        let asked = self.post(cookie, path, form).await;
+        assert!(self.source.changes.lock().is_empty(), "{path} has changed something before its confirmation");
+        let result = self.post(cookie, path, &format!("{form}&reason=r&nonce=n&seen={}", asked.field("seen"))).await;
+        (asked, result)
     }
 }
 

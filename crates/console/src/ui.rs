@@ -4,6 +4,7 @@ pub(crate) mod assets;
 pub(crate) mod charts;
 pub mod format;
 
+use http::StatusCode;
 use maud::{Markup, Render, html};
 use tidegate_ledger::Money;
 
@@ -95,16 +96,21 @@ pub(crate) fn change_form(action: &Link, fields: Markup, button: Markup) -> Mark
     change_form_again(action, &Params::default(), fields, button)
 }
 
-/// The same with the reason that `sent` has.
+/// The same with the reason and the idempotency key that `sent` has. An error may have hidden that the change was made.
 pub(crate) fn change_form_again(action: &Link, sent: &Params, fields: Markup, button: Markup) -> Markup {
     html! {
         form.change method="post" action=(action) {
-            input type="hidden" name="nonce" value=(random_id());
+            input type="hidden" name="nonce" value=(sent.text("nonce").unwrap_or_else(random_id));
             (fields)
             label.wide { span { "Reason, for the audit log" } input name="reason" value=[sent.get("reason")] required maxlength="200"; }
             div.submit { (button) }
         }
     }
+}
+
+/// A form that leads to a confirmation, which asks for the reason.
+pub(crate) fn review_form(action: &Link, fields: Markup, button: Markup) -> Markup {
+    html! { form.change method="post" action=(action) { (fields) div.submit { (button) } } }
 }
 
 /// A [`change_form`] that fits into a row: a reason and a button. `label` names the reason's field for screen readers.
@@ -120,11 +126,11 @@ pub(crate) fn inline_form(action: &Link, hidden: &[(&str, &str)], label: &str, b
 }
 
 /// Why a form comes back.
-pub(crate) fn rejection(sent: &Params, problems: &[String]) -> Markup {
+pub(crate) fn rejection(sent: &Params, status: StatusCode, problems: &[String]) -> Markup {
     html! {
         div.notice.bad role="alert" {
             div.text {
-                strong { "Nothing was changed." }
+                strong { @if status.is_server_error() { "The change may not have been made." } @else { "Nothing was changed." } }
                 ul { @for problem in problems { li { (message(problem)) } } }
                 @if sent.get("secret").is_some() { "Enter the secret again: it is never sent back to the browser." }
             }
@@ -140,6 +146,15 @@ pub(crate) fn state(class: &str, label: &str) -> Markup {
 /// An amount, rounded. The exact one is in its tooltip.
 pub(crate) fn money(amount: Money) -> Markup {
     html! { data value=(amount) title={ "$" (amount) } { (format::money(amount)) } }
+}
+
+/// Explains why cost and fee are more than what was charged, if they are.
+pub(crate) fn own_credentials_note(uncharged: Money) -> Markup {
+    html! {
+        @if uncharged > Money::ZERO {
+            p.note { (money(uncharged)) " of the cost is not charged, because providers bill it to the organizations' own credentials (BYOK)." }
+        }
+    }
 }
 
 pub(crate) fn growth(growth: Option<Growth>) -> Markup {

@@ -11,7 +11,7 @@ use tidegate_ledger::Money;
 
 use super::statement::Month;
 use crate::access::Right;
-use crate::context::{Context, Page};
+use crate::context::{Confirmation, Context, Page};
 use crate::csv;
 use crate::params::Link;
 use crate::ui::{self, Paging, format};
@@ -62,6 +62,10 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
 }
 
 pub(crate) async fn add(cx: &Context<'_>) -> Result<Response> {
+    cx.or_form(add_entry(cx).await, "Credits", || form(cx, cx.form.get("organisation")))
+}
+
+async fn add_entry(cx: &Context<'_>) -> Result<Response> {
     let organisation = cx.form.required("organisation")?;
     let amount = cx.form.required("amount")?;
     let body = NewCreditEntry {
@@ -71,8 +75,8 @@ pub(crate) async fn add(cx: &Context<'_>) -> Result<Response> {
         note: cx.form.required("reason")?.to_owned(),
         ..NewCreditEntry::default()
     };
-    if let Some(refund) = amount.strip_prefix('-').filter(|_| cx.form.get("overdraw").is_none()) {
-        check_refund(cx, organisation, Money::parse_usd(refund).unwrap_or_default()).await?;
+    if let Some(page) = confirmation(cx, organisation, signed(amount)).await?.and_then(|confirmation| cx.ask(confirmation)) {
+        return Ok(page);
     }
     if cx.change(Role::Operator, Method::POST, "/credits/entries", body).await?["replayed"] == true {
         let message = "This payment ID has its entry already, so nothing more was added. Give another payment another ID.";
@@ -81,13 +85,33 @@ pub(crate) async fn add(cx: &Context<'_>) -> Result<Response> {
     Ok(cx.redirect(&cx.plain_link("/credits").with("organisation", organisation)))
 }
 
-async fn check_refund(cx: &Context<'_>, organisation: &str, refund: Money) -> Result<()> {
-    let Some(CreditBalance { closing_usd, .. }) = balances(cx, Month::of(cx)?, Some(organisation)).await?.pop() else { return Ok(()) };
-    if Money::parse_usd(&closing_usd).is_ok_and(|balance| balance >= refund) {
-        return Ok(());
+/// A refund and a first top-up can both end an organization's access. `None` also for an entry that the admin API rejects.
+async fn confirmation(cx: &Context<'_>, organisation: &str, amount: Money) -> Result<Option<Confirmation>> {
+    let catalog = cx.catalog()?;
+    let Some(team) = catalog.teams.iter().find(|team| team.workspace.is_none() && team.organisation == organisation) else {
+        return Ok(None);
+    };
+    let back = cx.plain_link("/credits").with("organisation", organisation);
+    if amount > Money::ZERO && !team.budgets.limits.iter().any(|limit| limit.is_prepaid()) {
+        let effect = html! {
+            p.notice.warn { "This makes " (organisation) " prepaid. Its requests are rejected once it has spent " (format::money(amount)) " more." }
+        };
+        let title = format!("First top-up of {organisation}");
+        return Ok(Some(Confirmation { title, effect, background: Markup::default(), button: "Make it prepaid", back }));
     }
-    let message = format!("The balance is {closing_usd} USD. Refund that at most, or choose “Refund more than the balance”.");
-    Err(AdminError::new(StatusCode::CONFLICT, "overdrawn", message))
+    if amount >= Money::ZERO {
+        return Ok(None);
+    }
+
+    let balance = balances(cx, Month::of(cx)?, Some(organisation)).await?.pop().map_or(Money::ZERO, |balance| signed(&balance.closing_usd));
+    let effect = html! {
+        p.notice.warn {
+            "This takes " (format::money(-amount)) " from the credits of " (organisation) "."
+            @if balance + amount <= Money::ZERO { " Nothing is left, so its requests are rejected until the next top-up." }
+        }
+    };
+    let background = html! { p { "The balance is " (format::money(balance)) ", and becomes " (format::money(balance + amount)) "." } };
+    Ok(Some(Confirmation { title: format!("Refund to {organisation}"), effect, background, button: "Refund", back }))
 }
 
 pub(super) async fn balances(cx: &Context<'_>, month: Month, organisation: Option<&str>) -> Result<Vec<CreditBalance>> {
@@ -133,19 +157,26 @@ fn entries_card(cx: &Context<'_>, list: &CreditEntryList) -> Markup {
 }
 
 fn form(cx: &Context<'_>, organisation: Option<&str>) -> Markup {
+    let sent = &cx.form;
     let fields = html! {
         (ui::field("Organization", html! { input name="organisation" value=[organisation] required; }))
-        (ui::field("US dollars; negative for a refund", html! { input name="amount" type="number" step="any" required; }))
-        (ui::field("ID of the payment", html! { input name="id" required maxlength="200"; }))
-        label.check { input type="checkbox" name="overdraw"; "Refund more than the balance" }
+        (ui::field("US dollars; negative for a refund", html! { input name="amount" value=[sent.get("amount")] type="number" step="any" required; }))
+        (ui::field("ID of the payment", html! { input name="id" value=[sent.get("id")] required maxlength="200"; }))
     };
     let note = "The first top-up makes an organization prepaid from then on. The reason becomes the entry's note.";
-    ui::card("Top up", note, ui::change_form(&cx.link("/credits"), fields, html! { button.primary { "Add entry" } }))
+    ui::card("Top up", note, ui::change_form_again(&cx.link("/credits"), sent, fields, html! { button.primary { "Add entry" } }))
 }
 
 fn money(usd: &str) -> Markup {
-    let (sign, digits) = usd.strip_prefix('-').map_or(("", usd), |digits| ("−", digits));
-    html! { (sign) (ui::money(Money::parse_usd(digits).unwrap_or_default())) }
+    ui::money(signed(usd))
+}
+
+/// Zero for a text that is no amount.
+fn signed(usd: &str) -> Money {
+    match usd.strip_prefix('-') {
+        Some(digits) => -Money::parse_usd(digits).unwrap_or_default(),
+        None => Money::parse_usd(usd).unwrap_or_default(),
+    }
 }
 
 fn as_csv(data: &Credits) -> String {

@@ -63,7 +63,10 @@ pub(crate) async fn add_provider(cx: &Context<'_>) -> Result<Response> {
     }
     let path = format!("/offers/{}?manager=console", encode(cx.form.required("provider")?));
     let body = Accept { secret: cx.form.get("secret").map(Into::into), base_url: cx.form.text("base_url"), ..Accept::default() };
-    cx.change_with(&[AdminRole::Operator, AdminRole::SecretAdmin], Method::POST, &path, body).await?;
+    if let Err(error) = cx.change_with(&[AdminRole::Operator, AdminRole::SecretAdmin], Method::POST, &path, body).await {
+        let data = load(cx).await?;
+        return cx.or_form(Err(error), "Set up", || steps(cx, &data, None).body);
+    }
     Ok(cx.redirect(&connection_test::before(cx, cx.form.required("provider")?, cx.link("/setup")).await))
 }
 
@@ -149,7 +152,7 @@ fn provider_step(cx: &Context<'_>, data: &Setup) -> Markup {
             @if is_first && !is_any_set {
                 (credential_form(cx, &open, is_first))
             } @else {
-                details { summary { "Add another provider" } (credential_form(cx, &open, false)) }
+                details open[cx.form.has("secret")] { summary { "Add another provider" } (credential_form(cx, &open, false)) }
             }
         }
     }
@@ -157,9 +160,9 @@ fn provider_step(cx: &Context<'_>, data: &Setup) -> Markup {
 
 fn credential_form(cx: &Context<'_>, offers: &[&Offer], is_next: bool) -> Markup {
     let fields = html! {
-        (ui::field("Provider", html! { select name="provider" { @for offer in offers { option value=(offer.slug) { (offer.name) } } } }))
+        (ui::field("Provider", html! { select name="provider" { @for offer in offers { option value=(offer.slug) selected[cx.form.get("provider") == Some(&offer.slug)] { (offer.name) } } } }))
         (ui::field("Provider credential", html! { input type="password" name="secret" required autocomplete="off"; }))
-        (ui::field("Base URL, optional", html! { input type="url" name="base_url" placeholder="The provider's own"; }))
+        (ui::field("Base URL, optional", html! { input type="url" name="base_url" value=[cx.form.get("base_url")] placeholder="The provider's own"; }))
         div.submit { button.primary[is_next] { "Add provider" } }
     };
     html! {

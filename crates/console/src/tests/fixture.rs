@@ -213,7 +213,10 @@ fn admin(changes: Arc<Mutex<Vec<(String, Value)>>>) -> InProcess {
         let spec = if client.path.contains("/workspace/") { json!({ "organisation": organisation }) } else { json!({}) };
         for (subject, workspace, key) in [("member", "search", "own-key"), ("claims", "globex-claims", "globex-key")] {
             if client.path.ends_with(&format!("%23{subject}")) {
-                return Json(json!({ "id": format!("https://idp.test#{subject}"), "workspaces": [workspace], "keys": [key] }));
+                let grant = json!({ "workspace": workspace, "period": "day", "amount_usd": "0.6", "expires_at": u32::MAX });
+                return Json(
+                    json!({ "id": format!("https://idp.test#{subject}"), "workspaces": [workspace], "keys": [key], "grants": [grant] }),
+                );
             }
         }
         if client.path.ends_with("/provider/a") {
@@ -228,14 +231,17 @@ fn admin(changes: Arc<Mutex<Vec<(String, Value)>>>) -> InProcess {
         Json(json!({ "revision": 1, "spec": spec, "archived": 0, "entries": [] }))
     }
     type Changes = Arc<Mutex<Vec<(String, Value)>>>;
-    async fn change(State(changes): State<Changes>, client: Client, body: bytes::Bytes) -> Json<Value> {
+    async fn change(State(changes): State<Changes>, client: Client, body: bytes::Bytes) -> Result<Json<Value>> {
         let body: Value = serde_json::from_slice(&body).unwrap();
         let moves_secret = client.path.ends_with("/provider/a") && body["secrets"].is_null() && body["spec"]["base_url"].is_string();
         if moves_secret && body["reason"] == "" {
-            return Json(json!({ "needs": [{ "role": "secret-admin", "kind": "provider", "name": "a", "reason": "it would move" }] }));
+            return Ok(Json(json!({ "needs": [{ "role": "secret-admin", "kind": "provider", "name": "a", "reason": "it would move" }] })));
+        }
+        if body["reason"] == "no leader" {
+            return Err(AdminError::unavailable("no_leader", "there is no leader"));
         }
         changes.lock().push((client.path, body));
-        Json(json!({ "revision": 2, "changed": 1, "id": "new", "key": "secret" }))
+        Ok(Json(json!({ "revision": 2, "changed": 1, "id": "new", "key": "secret" })))
     }
     let keys = Needs(Role::KeyAdmin).to("", "");
     let operator = Needs(Role::Operator).to("", "");

@@ -37,3 +37,51 @@ async fn a_kept_result_is_only_for_the_same_form_in_a_session_that_lasts() {
     console.post(&owner, "/sign-out", "").await;
     assert_eq!(console.post(&owner, "/keys", NEW_KEY).await.status, 401);
 }
+
+#[tokio::test]
+async fn an_error_keeps_the_form_with_its_values_and_its_idempotency_key() {
+    let table = [
+        ("operator", "/credits", "organisation=initech&amount=5&id=payment-7", "id", "payment-7"),
+        ("operator", "/statement/rate", "month=2024-01&currency=chf&per_dollar=0.8", "per_dollar", "0.8"),
+        ("operator", "/overrides", "provider=a&action=drain&for=8h", "for", "8h"),
+        ("owner", "/keys", "name=laptop&team=workspace:search", "name", "laptop"),
+    ];
+    for (who, path, form, field, value) in table {
+        let console = Harness::new();
+        let page = console.post(&console.cookie_of(who), path, &format!("{form}&reason=no+leader&nonce=first")).await;
+        assert_eq!(page.status, 503, "{path}");
+        assert_eq!([page.field(field), page.field("nonce"), page.field("reason")], [value, "first", "no leader"], "{path}");
+        assert!(!page.text.contains("Nothing was changed"), "{path}: the result is unknown");
+    }
+}
+
+#[tokio::test]
+async fn a_step_that_takes_something_away_shows_its_effect_first() {
+    let grant = "person=https://idp.test%23member&budget=day+search&reason=r";
+    let table = [
+        ("operator", "/credits", "organisation=acme&amount=100&id=a&reason=r".to_owned(), "rejected once it has spent $100.00 more"),
+        ("operator", "/credits", "organisation=acme&amount=-50&id=a&reason=r".to_owned(), "The balance is $0, and becomes −$50.00"),
+        ("owner", "/people/grant", format!("{grant}&amount=0.4"), "falls from $0.60 to $0.40 a day"),
+    ];
+    for (who, path, form, effect) in table {
+        let console = Harness::new();
+        let (asked, result) = console.confirm(&console.cookie_of(who), path, &form).await;
+        assert!(asked.text.contains(effect), "{}", asked.text);
+        assert_eq!((result.status, console.source.changes.lock().len()), (303, 1), "{path}");
+    }
+
+    let console = Harness::new();
+    let raised = console.post(&console.cookie_of("owner"), "/people/grant", &format!("{grant}&amount=0.7&nonce=n")).await;
+    assert_eq!(raised.status, 303, "a larger grant needs no confirmation");
+}
+
+#[tokio::test]
+async fn a_confirmation_holds_only_for_the_effect_that_was_shown() {
+    let console = Harness::new();
+    let operator = console.cookie_of("operator");
+    let asked = console.post(&operator, "/credits", "organisation=acme&amount=-5&id=a&reason=r").await;
+    let other = format!("organisation=acme&amount=-500&id=a&reason=r&nonce=n&seen={}", asked.field("seen"));
+    let page = console.post(&operator, "/credits", &other).await.text;
+    assert!(page.contains("no longer what you have confirmed") && page.contains("$500.00"), "{page}");
+    assert!(console.source.changes.lock().is_empty());
+}

@@ -163,10 +163,13 @@ test("a known payment ID adds nothing, and a refund beyond the balance says so",
     await page.getByRole("button", { name: "Add entry" }).click();
   };
   await add("5", "payment-1");
-  assert.match(await page.locator("main").innerText(), /has its entry already/);
+  assert.match(await page.getByRole("alert").innerText(), /has its entry already/);
+  assert.equal(await page.getByLabel("ID of the payment").inputValue(), "payment-1");
   await add("-6", "refund-1");
-  assert.match(await page.locator("main").innerText(), /The balance is 5/);
+  assert.match(await page.locator("main").innerText(), /its requests are rejected.*The balance is \$5.00, and becomes −\$1.00/s);
   await add("-2", "refund-1");
+  assert.doesNotMatch(await page.locator("main").innerText(), /rejected/);
+  await page.getByRole("button", { name: "Refund" }).click();
   await page.getByRole("cell", { name: "refund-1" }).waitFor();
   if (process.env.SCREENSHOTS) await page.screenshot({ path: `${process.env.SCREENSHOTS}/credits.png`, fullPage: true });
 });

@@ -10,10 +10,12 @@ use tidegate_ledger::Money;
 
 use super::person::{self, Profile};
 use crate::access::{Right, Scope};
-use crate::context::{Context, Page, forbidden, typed};
+use crate::context::{Confirmation, Context, Page, forbidden, typed};
 use crate::pages::limits::max_grant;
 use crate::params::{Link, encode};
 use crate::ui::{self, format};
+
+const ERASURE: &str = "Their name and claims are deleted, and their spend stays under a pseudonym. Entries of the audit log keep the name.";
 
 pub(super) fn disable_anybody(cx: &Context<'_>) -> Markup {
     let person = cx.form.get("person").or(cx.query.get("person"));
@@ -29,11 +31,10 @@ pub(super) fn access_forms(cx: &Context<'_>, person: &PersonView) -> Markup {
     let id = html! { input type="hidden" name="person" value=(person.id); };
     let form = |path: &str, fields: Markup, button: Markup| ui::change_form_again(&cx.link(path), &cx.form, fields, button);
     if person.spec.disabled && cx.path != "/people/disable" {
-        let erase = "Their name and claims are deleted, and their spend stays under a pseudonym. Entries of the audit log keep the name.";
         return html! {
             div.columns {
                 (ui::card("Enable", "The keys that were disabled with them work again.", form("/people/enable", id.clone(), html! { button { "Enable" } })))
-                @if !person.spec.erased { (ui::card("Erase their name", erase, form("/people/erase", id, html! { button.danger { "Erase" } }))) }
+                @if !person.spec.erased { (ui::card("Erase their name", ERASURE, ui::review_form(&cx.link("/people/erase"), id, html! { button.danger { "Erase…" } }))) }
             }
         };
     }
@@ -79,7 +80,18 @@ pub(crate) async fn enable(cx: &Context<'_>) -> Result<Response> {
 }
 
 pub(crate) async fn erase(cx: &Context<'_>) -> Result<Response> {
-    let path = format!("/people/{}/erase", encode(cx.form.required("person")?));
+    let id = cx.form.required("person")?;
+    let confirmation = Confirmation {
+        title: "Erase the name".into(),
+        effect: html! { p.notice.warn { (ERASURE) " This cannot be taken back." } },
+        background: html! { p { (id) } },
+        button: "Erase",
+        back: cx.link_to("/people", id),
+    };
+    if let Some(page) = cx.ask(confirmation) {
+        return Ok(page);
+    }
+    let path = format!("/people/{}/erase", encode(id));
     let erased: PersonErased = typed(&cx.change(Role::KeyAdmin, Method::POST, &path, OnlyReason::default()).await?)?;
     let body = html! { section.card { p { "Their name was " (erased.summary()) "." } p.links { a href=(cx.link("/people")) { "Back to People" } } } };
     Ok(cx.show(&Page { title: "Name erased".into(), body, ..Page::default() }))
@@ -160,7 +172,7 @@ pub(super) fn grant_form(cx: &Context<'_>, profile: &Profile) -> Markup {
         (ui::field("Amount on top, USD", html! { input name="amount" value=[sent.get("amount")] required inputmode="decimal"; }))
         (ui::field("Last day, UTC", html! { input type="date" name="until" value=[sent.get("until")] required min=(format::date(cx.now_ms)); }))
     };
-    let note = "It raises only this person's own budget. Those of the team and the organization still apply.";
+    let note = "It replaces their present grant for that budget. The budgets of the team and the organization still apply.";
     ui::card("Grant more", note, ui::change_form_again(&cx.link("/people/grant"), sent, fields, html! { button.primary { "Grant" } }))
 }
 
@@ -184,8 +196,31 @@ pub(crate) async fn grant(cx: &Context<'_>) -> Result<Response> {
         until: cx.form.text("until"),
         ..NewGrant::default()
     };
+    if let Some(page) = reduction(cx, &profile.person, &body).and_then(|confirmation| cx.ask(confirmation)) {
+        return Ok(page);
+    }
     let granted = cx.change(Role::KeyAdmin, Method::PUT, &format!("/people/{}/grant", encode(id)), body).await;
     cx.or_form(granted.map(|_| cx.redirect(&cx.link_to("/people", id))), profile.person.shown_name(), || grant_form(cx, &profile))
+}
+
+/// `None` unless the new grant replaces a larger one.
+fn reduction(cx: &Context<'_>, person: &PersonView, new: &NewGrant) -> Option<Confirmation> {
+    let present = person.spec.grants.iter().find(|grant| grant.workspace == new.workspace && new.period.as_ref() == Some(&grant.period))?;
+    let before = Money::parse_usd(&present.amount_usd).ok()?;
+    let after = Money::parse_usd(&new.amount_usd).ok()?;
+    let effect = html! {
+        p.notice.warn {
+            "Their grant in " (present.workspace) " falls from " (format::money(before)) " to " (format::money(after)) " " (per(&present.period)) ". "
+            "A grant replaces the one before, and is not added to it."
+        }
+    };
+    (after < before).then(|| Confirmation {
+        title: person.shown_name().to_owned(),
+        effect,
+        background: Markup::default(),
+        button: if after == Money::ZERO { "End the grant" } else { "Lower the grant" },
+        back: cx.link_to("/people", &person.id),
+    })
 }
 
 fn may_grant(cx: &Context<'_>, workspace: &str) -> bool {

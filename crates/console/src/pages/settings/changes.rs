@@ -48,7 +48,7 @@ pub(crate) async fn plan(cx: &Context<'_>) -> Result<Response> {
     match plan.dry_run(cx, target.section).await {
         Ok(result) => Ok(cx.show(&review(cx, target.section, &plan, &result))),
         Err(error) if error.status.is_client_error() => Ok(editor::rejected(cx, &target, error.status, &plan.problems(error))),
-        Err(error) => Err(error),
+        Err(error) => Ok(editor::rejected(cx, &target, error.status, &[error.message])),
     }
 }
 

@@ -48,21 +48,30 @@ pub(super) fn form(cx: &Context<'_>, month: Month, chosen: Option<&ExchangeRate>
     if !of_mesh(cx).has(Right::EnterRates) || !cx.data.has_admin() {
         return html! {};
     }
-    let currency = chosen.map(|rate| &*rate.currency).or(cx.query.get("currency"));
+    let currency = cx.form.get("currency").or(chosen.map(|rate| &*rate.currency)).or(cx.query.get("currency"));
+    let per_dollar = cx.form.text("per_dollar").or(chosen.map(ExchangeRate::per_dollar));
     let fields = html! {
         input type="hidden" name="month" value=(month);
         (ui::field("Currency", html! { input name="currency" value=[currency] placeholder="EUR" pattern="[A-Za-z]{3}" required; }))
         (ui::field("For 1 US dollar", html! {
-            input name="per_dollar" value=[chosen.map(ExchangeRate::per_dollar)] type="number" min="0.000001" step="0.000001" placeholder="0.92" required;
+            input name="per_dollar" value=[per_dollar] type="number" min="0.000001" step="0.000001" placeholder="0.92" required;
         }))
     };
     let note = format!("For all statements of {}. Budgets and credits stay in US dollars.", month.label());
-    ui::card("Exchange rate", &note, ui::change_form(&cx.link("/statement/rate"), fields, html! { button.primary { "Save rate" } }))
+    ui::card(
+        "Exchange rate",
+        &note,
+        ui::change_form_again(&cx.link("/statement/rate"), &cx.form, fields, html! { button.primary { "Save rate" } }),
+    )
 }
 
 pub(crate) async fn enter_rate(cx: &Context<'_>) -> Result<Response> {
     require(&of_mesh(cx), Right::EnterRates)?;
     let month = Month::chosen(cx, Some(cx.form.required("month")?))?;
+    cx.or_form(save_rate(cx, month).await, "Statement", || form(cx, month, None))
+}
+
+async fn save_rate(cx: &Context<'_>, month: Month) -> Result<Response> {
     let currency = cx.form.required("currency")?.to_ascii_uppercase();
     let new = ExchangeRate::parse(month.0, &currency, cx.form.required("per_dollar")?)
         .map_err(|(message, help)| AdminError::bad_request(format!("{message}: {help}.")))?;
