@@ -327,6 +327,10 @@ impl KeyInfo {
         Scope { organisation: self.organisation.clone(), workspace: self.workspace.clone(), key: Some(self.id.clone()) }
     }
 
+    pub(crate) fn team(&self) -> Scope {
+        Scope::of(self.organisation.as_deref(), self.workspace.as_deref())
+    }
+
     pub(crate) fn is_expired(&self, now_ms: u64) -> bool {
         self.expires_at.is_some_and(|at| at <= now_ms / 1_000)
     }

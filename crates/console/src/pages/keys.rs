@@ -3,7 +3,9 @@
 mod addresses;
 pub(crate) mod changes;
 pub(crate) mod detail;
+pub(crate) mod edits;
 mod expiry;
+mod models;
 mod visibility;
 
 use std::ops::ControlFlow;

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use serde_json::json;
+
 use super::Harness;
 
 const NEW_KEY: &str = "name=n&team=workspace:search&reason=r&nonce=n";
@@ -44,6 +46,7 @@ async fn an_error_keeps_the_form_with_its_values_and_its_idempotency_key() {
         ("operator", "/credits", "organisation=initech&amount=5&id=payment-7", "id", "payment-7"),
         ("operator", "/statement/rate", "month=2024-01&currency=chf&per_dollar=0.8", "per_dollar", "0.8"),
         ("operator", "/overrides", "provider=a&action=drain&for=8h", "for", "8h"),
+        ("owner", "/keys/other-key/expiry", "expires_on=2999-01-01", "expires_on", "2999-01-01"),
         ("owner", "/keys", "name=laptop&team=workspace:search", "name", "laptop"),
     ];
     for (who, path, form, field, value) in table {
@@ -61,6 +64,8 @@ async fn a_step_that_takes_something_away_shows_its_effect_first() {
     let table = [
         ("operator", "/credits", "organisation=acme&amount=100&id=a&reason=r".to_owned(), "rejected once it has spent $100.00 more"),
         ("operator", "/credits", "organisation=acme&amount=-50&id=a&reason=r".to_owned(), "The balance is $0, and becomes −$50.00"),
+        ("owner", "/keys/other-key/disable", String::new(), "until it is enabled again"),
+        ("owner", "/keys/other-key/revoke", String::new(), "cannot be taken back"),
         ("owner", "/people/grant", format!("{grant}&amount=0.4"), "falls from $0.60 to $0.40 a day"),
     ];
     for (who, path, form, effect) in table {
@@ -84,4 +89,22 @@ async fn a_confirmation_holds_only_for_the_effect_that_was_shown() {
     let page = console.post(&operator, "/credits", &other).await.text;
     assert!(page.contains("no longer what you have confirmed") && page.contains("$500.00"), "{page}");
     assert!(console.source.changes.lock().is_empty());
+}
+
+#[tokio::test]
+async fn an_edit_of_a_key_sends_what_has_changed() {
+    let policy = json!({ "allowed_models": ["x/m", "y/*"], "limits": [{ "spend_per_day": 5 }] });
+    let table = [
+        ("name=renamed&team=workspace:search&models=", json!({ "name": "renamed" })),
+        ("name=other-key&team=workspace:support", json!({ "name": "other-key", "organisation": "acme", "workspace": "support" })),
+        ("name=other-key&team=organisation:acme", json!({ "name": "other-key", "organisation": "acme", "workspace": "" })),
+        ("name=other-key&team=workspace:search&models=x/m,+y/*", json!({ "name": "other-key", "policy": policy })),
+    ];
+    for (form, mut expected) in table {
+        let console = Harness::new();
+        console.confirm(&console.cookie_of("owner"), "/keys/other-key/edit", &format!("revision=1&{form}")).await;
+        expected["expected_revision"] = 1.into();
+        expected["reason"] = "r".into();
+        assert_eq!(*console.source.changes.lock(), [("/admin/v1/keys/other-key".to_owned(), expected)]);
+    }
 }

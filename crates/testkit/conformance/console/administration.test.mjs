@@ -165,6 +165,47 @@ test("a model and its price lead to the first response, and the playground holds
   assert.equal(await page.getByLabel("API key").inputValue(), key);
 });
 
+test("a key is renamed, restricted, disabled and enabled", async () => {
+  const becomes = (status) => waitFor(`the key gets ${status}`, async () => (await send()).status === status);
+  const edit = async (label, value) => {
+    await page.getByLabel(label).fill(value);
+    await click("Review the change");
+    await assertAccessible(page);
+    await confirm();
+  };
+  await page.goto(url("/keys"));
+  await page.getByRole("link", { name: "first", exact: true }).click();
+  await edit(/^Name$/, "renamed");
+  assert.equal(await page.locator("h1").innerText(), "renamed");
+  await edit(/^Name$/, "first");
+
+  await edit("Models, separated", "tidal/harbr");
+  assert.match(await page.getByRole("alert").innerText(), /tidal\/harbr/);
+  assert.equal(await page.getByLabel("Models, separated").inputValue(), "tidal/harbr");
+  await edit("Models, separated", "tidal/harbor");
+  assert.deepEqual((await json(page, page.url())).policy.allowed_models, ["tidal/harbor"]);
+  await edit("Models, separated", "");
+
+  await click("Disable…");
+  await page.getByLabel("Reason").fill("a test");
+  await click("Disable");
+  await becomes(401);
+  await page.locator("form[action$=enable]").getByLabel("Reason").fill("a test");
+  await click("Enable");
+  await becomes(200);
+});
+
+test("a form whose first response is lost still shows the new secret, and makes one key", async () => {
+  await page.goto(url("/keys"));
+  await page.getByLabel("Name", { exact: true }).fill("twice");
+  await page.getByLabel("Reason").fill("a test");
+  const form = await page.locator("#new-key form").evaluate((one) => Object.fromEntries(new FormData(one)));
+  const lost = await page.request.post(url("/keys"), { form, headers: { "sec-fetch-site": "same-origin" } });
+  await page.getByRole("button", { name: "Create key" }).dblclick();
+  assert.ok((await lost.text()).includes(await page.locator("#secret pre").innerText()));
+  assert.equal((await json(page, url("/keys?q=twice"))).keys.length, 1);
+});
+
 test("a cheaper alternative leads to a split and its report", async () => {
   await create("models", { name: "tidal/reef-mini" });
   const endpoint = { "spec.model": "tidal/reef-mini", "spec.provider": "brightwater", "spec.upstream_model": "reef-mini" };

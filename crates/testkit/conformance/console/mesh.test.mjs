@@ -179,7 +179,9 @@ test("a revoked key stops working", async () => {
   await member.goto(`${url}/keys`);
   await member.getByRole("link", { name: MARKUP }).click();
   await assertAccessible(member);
-  await member.getByLabel("Revoke it permanently").check();
+  await member.getByRole("button", { name: "Revoke…" }).click();
+  await member.getByText("This cannot be taken back.").waitFor();
+  await assertAccessible(member);
   await submit(member.locator("form[action*=revoke]"), "Revoke");
   await waitFor("the edge rejects it", async () => (await chat(eu, key)).status === 401);
 });

@@ -1,4 +1,4 @@
-//! Creating, rotating and revoking keys, and setting their limits.
+//! Creating and rotating keys, which are the changes that show a secret.
 //!
 //! The request to the admin API is built here from a few fields, so no form can set anything else, such as `store_content` or the role.
 
@@ -7,23 +7,20 @@ use http::{Method, StatusCode};
 use maud::{Markup, html};
 use serde_json::{Value, json};
 use tidegate_admin::api::IssuedKey;
-use tidegate_admin::api::requests::{Edit, NewKey, Revoke, Rotate};
+use tidegate_admin::api::requests::{NewKey, Rotate};
 use tidegate_admin::{AdminError, Result, Role};
-use tidegate_ledger::UnixMillis;
 use tidegate_spec::resource::NO_ORGANISATION;
 
-use super::addresses;
 use super::detail::OVERLAPS;
 use super::expiry::Expiries;
-use super::visibility::{may_change, named};
+use super::visibility::{changeable, may_hold_secret};
+use super::{addresses, edits, models};
 use crate::access::{Right, Scope};
 use crate::catalog::{ModelInfo, Team};
 use crate::context::{Context, Page, forbidden, require, scope_named, typed};
 use crate::market::Market;
 use crate::pages::models::snippets;
 use crate::pages::{limits, playground, tags};
-use crate::params::encode;
-use crate::source::KeyInfo;
 use crate::ui::{self, format};
 
 /// A member's keys in one workspace. It bounds what one person can add to the configuration and the audit log.
@@ -34,7 +31,7 @@ const NOT_STORED: &str = "Your sign-in was not stored, so a key could not follow
 
 pub(super) fn form(cx: &Context<'_>, teams: &[&Team]) -> Markup {
     let must_choose = teams.iter().any(|team| team.organisation != teams[0].organisation);
-    let teams = teams.iter().map(|team| Scope::of(Some(&team.organisation), team.workspace.as_deref())).take(300);
+    let teams = teams.iter().map(|team| Scope::of(Some(&team.organisation), team.workspace.as_deref())).take(super::MOST_TEAMS);
     let fields = html! {
         (ui::field("Name", html! { input name="name" value=[cx.form.get("name")] required maxlength="100"; }))
         (ui::field("Team", html! {
@@ -45,7 +42,7 @@ pub(super) fn form(cx: &Context<'_>, teams: &[&Team]) -> Markup {
             }
         }))
         (Expiries::of(cx, !cx.rights.has(Right::ChangeAllKeys)).field(cx, None))
-        (ui::field("Models, separated by commas", html! { input name="models" value=[cx.form.get("models")] placeholder="All models"; }))
+        (models::field(&Value::Null, &cx.form))
         (limits::common_fields(&cx.form))
         (addresses::field(&Value::Null, &cx.form))
         @if cx.rights.has(Right::ChangeAllKeys) { (tags::field(&Value::Null, &cx.form)) }
@@ -72,8 +69,8 @@ async fn create_key(cx: &Context<'_>) -> Result<Response> {
     let expiries = Expiries::of(cx, is_member);
     let expires_at = expiries.chosen(cx)?.unwrap_or_else(|| expiries.first(cx));
 
-    let models: Vec<&str> = cx.form.get("models").unwrap_or_default().split(',').map(str::trim).filter(|name| !name.is_empty()).collect();
-    let mut policy = if models.is_empty() { json!({}) } else { json!({ "allowed_models": models }) };
+    let mut policy = json!({});
+    models::apply(&mut policy, &cx.form);
     limits::apply(&mut policy, &cx.form)?;
     addresses::apply(&mut policy, &cx.form);
     // The tags of a key win over those of its team, so a member could move their costs to others.
@@ -101,80 +98,38 @@ async fn create_key(cx: &Context<'_>) -> Result<Response> {
 
 pub(crate) async fn rotate(cx: &Context<'_>) -> Result<Response> {
     let key = changeable(cx, Right::ChangeKeys)?;
+    if !may_hold_secret(cx, &key) {
+        return Err(forbidden("Only its person gets the secret of a personal key. Ask them to rotate it, or disable or revoke it."));
+    }
     let overlap = cx.form.choice("overlap", &OVERLAPS)?.unwrap_or(OVERLAPS[0]).value;
     let expires_at = Expiries::of(cx, !cx.rights.has(Right::ChangeAllKeys)).chosen(cx)?;
-    let body = Rotate { overlap_seconds: Some(overlap), expires_at, ..Rotate::default() };
-    issued(cx, "Key rotated", &cx.change(Role::KeyAdmin, Method::POST, &format!("/keys/{}/rotate", encode(&key.id)), body).await?)
-}
-
-/// Members extend a key by rotating it, so that none of their secrets outlives the choices of a new key.
-pub(crate) async fn set_expiry(cx: &Context<'_>) -> Result<Response> {
-    let key = changeable(cx, Right::ChangeAllKeys)?;
-    let expires_at = match cx.form.get("expires_on").map(UnixMillis::parse_date) {
-        None => 0,
-        Some(Some(day)) if day.0 > cx.now_ms => day.0 / 1_000,
-        Some(_) => return Err(AdminError::bad_request("Choose a day after today. To stop the key now, revoke it.")),
-    };
-    cx.change(
-        Role::KeyAdmin,
-        Method::PATCH,
-        &format!("/keys/{}", encode(&key.id)),
-        Edit { expires_at: Some(expires_at), ..Edit::default() },
-    )
-    .await?;
-    Ok(cx.redirect(&cx.link_to("/keys", &key.id)))
-}
-
-pub(crate) async fn revoke(cx: &Context<'_>) -> Result<Response> {
-    let key = changeable(cx, Right::ChangeKeys)?;
-    cx.form.required("confirm")?;
-    cx.change(Role::KeyAdmin, Method::POST, &format!("/keys/{}/revoke", encode(&key.id)), Revoke::default()).await?;
-    Ok(cx.redirect(&cx.link("/keys")))
-}
-
-pub(crate) async fn set_limits(cx: &Context<'_>) -> Result<Response> {
-    let key = changeable(cx, Right::ChangeAllKeys)?;
-    cx.or_form(change_limits(cx, &key).await, &key.name, || super::detail::limits_form(cx, &key))
-}
-
-async fn change_limits(cx: &Context<'_>, key: &KeyInfo) -> Result<Response> {
-    let mut policy = key.policy();
-    limits::apply(&mut policy, &cx.form)?;
-    addresses::apply(&mut policy, &cx.form);
-    tags::apply(&mut policy, &cx.form)?;
-    // If this node's copy of the key is not the one in the form, its other settings must not be written back.
-    let revision = cx.form.number::<u64>("revision")?.filter(|revision| *revision == key.revision);
-    let revision =
-        revision.ok_or_else(|| AdminError::new(StatusCode::CONFLICT, "conflict", "The key has changed since this form was shown."))?;
-    let body = Edit { policy: Some(policy), expected_revision: Some(revision), ..Edit::default() };
-    cx.change(Role::KeyAdmin, Method::PATCH, &format!("/keys/{}", encode(&key.id)), body).await?;
-    Ok(cx.redirect(&cx.link_to("/keys", &key.id)))
-}
-
-fn changeable(cx: &Context<'_>, right: Right) -> Result<KeyInfo> {
-    let key = named(cx)?;
-    if may_change(cx, &key, right) {
-        Ok(key)
-    } else {
-        Err(forbidden("You cannot change this key. Ask an owner, or a `key-admin` for a management key."))
+    if overlap == 0 {
+        let effect = html! { p.notice.warn { "The old secret is rejected within seconds. Clients fail until they have the new one." } };
+        if let Some(page) = cx.ask(edits::confirmation(cx, &key, &format!("Rotate {}", key.name), effect, "Rotate").await) {
+            return Ok(page);
+        }
     }
+    let body = Rotate { overlap_seconds: Some(overlap), expires_at, ..Rotate::default() };
+    issued(cx, "Key rotated", &cx.change(Role::KeyAdmin, Method::POST, &edits::path(&key, "/rotate"), body).await?)
 }
 
 /// The only page that shows a secret.
 fn issued(cx: &Context<'_>, title: &str, response: &Value) -> Result<Response> {
     let IssuedKey { id, key, expires_at, .. } = &typed(response)?;
-    let is_client = cx.data.key(id).is_none_or(|key| !key.management);
+    let stored = cx.data.key(id);
+    let is_client = stored.as_ref().is_none_or(|key| !key.management);
     let usable = key.as_deref().filter(|_| is_client).zip(example_model(cx, id));
     let body = html! {
         section.card {
             @match key.as_deref() {
-                Some(secret) => { p { "Copy the key now. It is not stored, and cannot be shown again." } div #secret { (ui::snippet("The key", secret)) } }
+                Some(secret) => { p { "Copy the key now. It is not stored, and cannot be shown later." } div #secret { (ui::snippet("The key", secret)) } }
                 None => p { "This form was already sent, and a secret is shown only once. If you did not copy it, rotate the key." },
             }
             @if let Some(at) = expires_at.map(|at| at.saturating_mul(1_000)) {
                 @let time = format::utc(at, "%Y-%m-%d %H:%M");
                 @if at <= cx.now_ms { p.notice.warn { "The key expired at " (time) ". Extend it on its page." } } @else { p { "The key expires at " (time) "." } }
             }
+            @if stored.is_some_and(|key| key.disabled) { p.notice.warn { "The key is disabled, so the new secret is rejected until it is enabled." } }
             p.links {
                 a href=(cx.link_to("/keys", id)) { "Show the key's page" }
             }

@@ -1,6 +1,6 @@
 //! One key.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use axum::response::Response;
 use maud::{Markup, html};
@@ -8,8 +8,9 @@ use tidegate_admin::Result;
 use tidegate_admin::api::PolicyOutline;
 use tidegate_ledger::UnixMillis;
 
+use super::MOST_TEAMS;
 use super::expiry::Expiries;
-use super::visibility::{may_change, named};
+use super::visibility::{may_change, may_hold_secret, named};
 use crate::access::{Right, Scope};
 use crate::context::{Context, Page};
 use crate::pages::key_use::{KeyUse, add_last_use, last_use};
@@ -79,35 +80,80 @@ fn action(cx: &Context<'_>, key: &KeyInfo, name: &str) -> Link {
     link
 }
 
-pub(super) fn limits_form(cx: &Context<'_>, key: &KeyInfo) -> Markup {
+pub(super) fn settings_form(cx: &Context<'_>, key: &KeyInfo) -> Markup {
+    let sent = &cx.form;
+    let policy = key.policy();
     let fields = html! {
-        input type="hidden" name="revision" value=(cx.form.get("revision").unwrap_or(&key.revision.to_string()));
-        (limits::fields(&key.policy(), Managers::default(), &cx.form))
-        (super::addresses::field(&key.policy(), &cx.form))
-        (tags::field(&key.policy(), &cx.form))
+        input type="hidden" name="revision" value=(sent.get("revision").unwrap_or(&key.revision.to_string()));
+        (ui::field("Name", html! { input name="name" value=(sent.typed("name").unwrap_or(&key.name)) required; }))
+        (team_field(cx, key))
+        (super::models::field(&policy, sent))
+        (limits::fields(&policy, Managers::default(), sent))
+        (super::addresses::field(&policy, sent))
+        (tags::field(&policy, sent))
     };
-    let form = ui::change_form_again(&action(cx, key, "limits"), &cx.form, fields, html! { button.primary { "Save limits" } });
-    ui::card("Its own limits, addresses and cost tags", "Limits of the workspace and the organization apply too.", form)
+    let form = ui::review_form(&action(cx, key, "edit"), fields, html! { button.primary { "Review the change" } });
+    ui::card("Settings", "The limits and restrictions of the workspace and the organization apply too.", form)
+}
+
+fn team_field(cx: &Context<'_>, key: &KeyInfo) -> Markup {
+    let mut teams = BTreeSet::from([key.team()]);
+    if let Ok(catalog) = cx.catalog() {
+        let in_scope = super::teams_in_scope(cx, &catalog).into_iter().take(MOST_TEAMS);
+        teams.extend(in_scope.map(|team| Scope::of(Some(&team.organisation), team.workspace.as_deref())));
+    }
+    if cx.scope.is_mesh() {
+        teams.insert(Scope::default());
+    }
+    let chosen = cx.form.text("team").unwrap_or_else(|| key.team().parameter());
+    let select = html! {
+        select name="team" {
+            @for team in &teams {
+                option value=(team.parameter()) selected[team.parameter() == chosen] { @if team.is_mesh() { "None" } @else { (team.label()) } }
+            }
+        }
+    };
+    ui::field("Team", select)
+}
+
+pub(super) fn expiry_form(cx: &Context<'_>, key: &KeyInfo) -> Markup {
+    let present = key.expires_at.map(|at| UnixMillis(at.saturating_mul(1_000)).date().to_string());
+    let day = cx.form.typed("expires_on").or(present.as_deref());
+    let field = ui::field("Expires on (UTC), or empty for never", html! { input type="date" name="expires_on" value=[day]; });
+    let form = ui::change_form_again(&action(cx, key, "expiry"), &cx.form, field, html! { button { "Change expiry" } });
+    ui::card("Expiry", "The key keeps its secret, and stops at the start of that day.", form)
+}
+
+fn rotation_form(cx: &Context<'_>, key: &KeyInfo) -> Markup {
+    if !may_hold_secret(cx, key) {
+        return ui::card("Rotate", "Only its person gets the secret of a personal key.", Markup::default());
+    }
+    let overlap = html! { select name="overlap" { @for overlap in OVERLAPS { option value=(overlap.name) { (overlap.label) } } } };
+    let expiries = Expiries::of(cx, !cx.rights.has(Right::ChangeAllKeys));
+    let fields = html! { (ui::field("The old secret works for", overlap)) (expiries.field(cx, Some(key))) };
+    let form = ui::change_form(&action(cx, key, "rotate"), fields, html! { button { "Rotate" } });
+    ui::card("Rotate", "The key gets a new secret and keeps its id, limits and usage.", form)
+}
+
+fn switch_form(cx: &Context<'_>, key: &KeyInfo) -> Markup {
+    if key.disabled {
+        let form = ui::change_form(&action(cx, key, "enable"), Markup::default(), html! { button { "Enable" } });
+        return ui::card("Enable", "It works again, with the same secret.", form);
+    }
+    let form = ui::review_form(&action(cx, key, "disable"), Markup::default(), html! { button { "Disable…" } });
+    ui::card("Disable", "It is rejected until it is enabled again.", form)
 }
 
 fn forms(cx: &Context<'_>, key: &KeyInfo) -> Markup {
-    let action = |name: &str| action(cx, key, name);
-    let overlap = html! { select name="overlap" { @for overlap in OVERLAPS { option value=(overlap.name) { (overlap.label) } } } };
-    let expiries = Expiries::of(cx, !cx.rights.has(Right::ChangeAllKeys));
-    let rotation = html! { (ui::field("The old secret works for", overlap)) (expiries.field(cx, Some(key))) };
-    let day = key.expires_at.map(|at| UnixMillis(at.saturating_mul(1_000)).date().to_string());
-    let expiry = ui::field("Expires on (UTC), or empty for never", html! { input type="date" name="expires_on" value=[day]; });
+    let streams = html! { label.check { input type="checkbox" name="kill_streams"; "Also cut its running streams" } };
+    let revocation = ui::review_form(&action(cx, key, "revoke"), streams, html! { button.danger { "Revoke…" } });
     html! {
         @if may_change(cx, key, Right::ChangeAllKeys) {
-            (limits_form(cx, key))
-            (ui::card("Expiry", "The key keeps its secret, and stops at the start of that day.", ui::change_form(&action("expiry"), expiry, html! { button { "Change expiry" } })))
+            (settings_form(cx, key))
+            div.columns { (expiry_form(cx, key)) (switch_form(cx, key)) }
         }
         @if may_change(cx, key, Right::ChangeKeys) {
-            @let confirm = html! { label.check { input type="checkbox" name="confirm" required; "Revoke it permanently" } };
-            div.columns {
-                (ui::card("Rotate", "The key gets a new secret and keeps its id, limits and usage.", ui::change_form(&action("rotate"), rotation, html! { button { "Rotate" } })))
-                (ui::card("Revoke", "It is rejected within seconds. Its usage stays.", ui::change_form(&action("revoke"), confirm, html! { button.danger { "Revoke" } })))
-            }
+            div.columns { (rotation_form(cx, key)) (ui::card("Revoke", "It is rejected for good. Its usage stays.", revocation)) }
         }
     }
 }
@@ -121,6 +167,6 @@ pub(in crate::pages) fn state(key: &KeyInfo, now_ms: u64) -> Markup {
 }
 
 pub(super) fn team_of(key: &KeyInfo) -> String {
-    let team = Scope::of(key.organisation.as_deref(), key.workspace.as_deref());
+    let team = key.team();
     if team.is_mesh() { format::DASH.to_owned() } else { team.label() }
 }
