@@ -88,13 +88,20 @@ impl App {
         self.with_demo.as_ref().filter(|_| self.source.catalog().is_ok_and(|catalog| Demo::fits(&catalog)))
     }
 
+    /// What the session cookie says. The session may have ended.
+    pub(crate) fn session(&self, headers: &HeaderMap, now_ms: u64) -> Option<Session> {
+        let sealed = session::cookie(headers, &session::cookie_name(&self.config.url, Purpose::Session))?;
+        self.sealer.open(Purpose::Session, sealed, now_ms)
+    }
+
     /// The viewer of the session cookie, unless they have signed out or were disabled since.
     pub(crate) fn viewer_of_cookie(&self, headers: &HeaderMap, now_ms: u64) -> Option<Viewer> {
-        let sealed = session::cookie(headers, &session::cookie_name(&self.config.url, Purpose::Session))?;
-        let Session { identity, issued_ms } = self.sealer.open(Purpose::Session, sealed, now_ms)?;
+        let session = self.session(headers, now_ms)?;
+        let sign_out = session.sign_out_action();
+        let Session { identity, issued_ms } = session;
         let is_current = Duration::from_millis(now_ms.saturating_sub(issued_ms)) < self.config.session_lifetime;
         let viewer = self.viewer(&identity, now_ms).filter(|_| is_current)?;
-        let signed_out = self.source.has_record(issued_ms, &|actor, action| action == SIGN_OUT && viewer.is(actor));
+        let signed_out = self.source.has_record(issued_ms, &|actor, action| action == sign_out && viewer.is(actor));
         let was_disabled = identity.person_ids().any(|id| self.source.person(&id).is_some_and(|person| person.disabled_ms >= issued_ms));
         let was_deactivated = self.listing(&identity).is_some_and(|listing| listing.deactivated_ms >= issued_ms);
         (!signed_out && !was_disabled && !was_deactivated).then_some(viewer)
@@ -259,8 +266,6 @@ impl App {
     }
 }
 
-/// The action in the audit log that ends all earlier sessions of its actor.
-pub(crate) const SIGN_OUT: &str = "sign out of the console";
 /// Edges connect first.
 const FIRST_LOOK_AFTER: Duration = Duration::from_secs(10);
 const LOOK_EVERY: Duration = Duration::from_secs(300);

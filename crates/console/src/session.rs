@@ -13,6 +13,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tidegate_admin::read::TokenHolder;
 use tidegate_identity::PersonId;
+use tidegate_ledger::UnixMillis;
 use tidegate_runtime::cipher::Cipher;
 
 use crate::config::PublicUrl;
@@ -22,6 +23,17 @@ use crate::config::PublicUrl;
 pub(crate) struct Session {
     pub(crate) identity: Identity,
     pub(crate) issued_ms: u64,
+}
+
+impl Session {
+    /// The action in the audit log that ends it, and all earlier sessions of its actor. People with links share an actor, so theirs end singly.
+    pub(crate) fn sign_out_action(&self) -> String {
+        if self.identity == Identity::Link {
+            format!("sign out of the console session from {}", UnixMillis(self.issued_ms))
+        } else {
+            "sign out of the console".to_owned()
+        }
+    }
 }
 
 /// Who signed in. A fingerprint ends the session when the secret is replaced; it cannot be used as the secret.

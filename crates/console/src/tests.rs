@@ -179,6 +179,21 @@ async fn a_link_signs_in_once_and_only_in_time() {
 }
 
 #[tokio::test]
+async fn signing_out_of_one_link_leaves_the_sessions_of_other_links() {
+    let console = Harness::new();
+    let sign_in = async || {
+        console.time.pass(Duration::from_secs(1));
+        let link = sign_in_link(&console.app.config.url, &"session key".into(), console.app.clock.unix_millis(), Duration::from_secs(60));
+        console.send(Request::get(&link), "").await.cookie()
+    };
+    let staying = sign_in().await;
+    let leaving = sign_in().await;
+    console.post(&leaving, "/sign-out", "").await;
+    assert_eq!(console.get(&leaving, "/").await.status, 303);
+    assert_eq!(console.get(&staying, "/").await.status, 200);
+}
+
+#[tokio::test]
 async fn a_change_needs_a_session_and_a_page_of_the_console() {
     let console = Harness::new();
     let form = "provider=a&action=drain&reason=r&nonce=n";

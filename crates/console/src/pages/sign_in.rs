@@ -12,7 +12,6 @@ use tidegate_runtime::api_key;
 use tidegate_runtime::security::{Event, Kind};
 
 use crate::access::Role;
-use crate::app::SIGN_OUT;
 use crate::context::{Visit, forbidden};
 use crate::issuers::Issuers;
 use crate::oidc::{Attempt, Oidc, Scopes};
@@ -184,7 +183,8 @@ pub(crate) async fn sign_out(visit: &Visit) -> Result<Response> {
     }
     // Not for holders of API keys: any client could fill the audit log that way.
     if let Some(viewer) = viewer.filter(|viewer| viewer.grants.iter().all(|(role, _)| *role != Role::KeyHolder))
-        && let Err(error) = visit.app.source.record(&viewer.actor, SIGN_OUT).await
+        && let Some(session) = visit.app.session(&visit.headers, visit.now_ms)
+        && let Err(error) = visit.app.source.record(&viewer.actor, &session.sign_out_action()).await
     {
         let message = format!("This browser is signed out, but your other sessions are not: {}.", error.message);
         return Ok((forget, visit.error(AdminError { message, ..error })).into_response());
