@@ -1,4 +1,4 @@
-//! Tests a provider whose secret was just stored, and tells the next page if that has failed.
+//! Tests a new model server, or a provider whose secret was just stored, and tells the next page if that has failed.
 
 use http::Request;
 use maud::{Markup, html};
@@ -31,9 +31,7 @@ pub(super) async fn before(cx: &Context<'_>, provider: &str, next: Link) -> Link
 /// In place of the message of success.
 pub(super) fn notice(cx: &Context<'_>) -> Option<Markup> {
     if cx.query.get("untested").is_some() {
-        return Some(
-            html! { p.notice.none role="status" { "Saved. The credential is not tested yet: test the connection, or send a request." } },
-        );
+        return Some(html! { p.notice.none role="status" { "Saved. It is not tested yet: test the connection, or send a request." } });
     }
     let [provider, why]: [String; 2] = cx.app.sealer.open(Purpose::Notice, cx.query.get("failed")?, cx.now_ms)?;
     Some(html! {

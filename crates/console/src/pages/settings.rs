@@ -68,11 +68,11 @@ impl Section {
         cx.link(&format!("/settings/{}{step}", self.name))
     }
 
-    /// The page of a resource that was just written. The new secret of a provider of models is tested first.
-    async fn saved(&self, cx: &Context<'_>, name: &str, has_new_secret: bool) -> Link {
+    /// The page of a resource that was just written. A provider of models is tested first, if it `needs_test`.
+    async fn saved(&self, cx: &Context<'_>, name: &str, needs_test: bool) -> Link {
         let page = self.link(cx, "/edit").with("name", name).with("saved", 1);
         let has_models = matches!(self.provider, Some(ProviderKind::Vendor | ProviderKind::OwnServer));
-        if has_new_secret && has_models { super::connection_test::before(cx, name, page).await } else { page }
+        if needs_test && has_models { super::connection_test::before(cx, name, page).await } else { page }
     }
 
     /// In the admin API.

@@ -134,7 +134,13 @@ fn provider_step(cx: &Context<'_>, data: &Setup) -> Markup {
     let is_any_set = open.iter().any(|offer| offer.variable_is_set);
     html! {
         @if let Some(notice) = connection_test::notice(cx) { (notice) }
-        @else if !is_first { p { (ui::state("ok", "Added")) " " (data.providers.join(", ")) ". " a href=(cx.link("/models")) { "Models and prices" } } }
+        @else if !is_first {
+            p {
+                (ui::state(if data.has_response { "ok" } else { "none" }, "Added")) " " (data.providers.join(", ")) ". "
+                @if !data.has_response { "The first response will show that it works. " }
+                a href=(cx.link("/models")) { "Models and prices" }
+            }
+        }
         @if open.is_empty() {
             p.links {
                 a.button.primary[is_first] href=(cx.link("/add/provider")) { "Add a provider" }

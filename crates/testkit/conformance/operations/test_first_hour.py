@@ -126,3 +126,10 @@ def test_the_console_asks_about_a_price_per_token(server, world):
         303
     ] * 3
     until(lambda: "low" in server.run("providers", "list").split())
+
+
+def test_the_console_tests_a_new_model_server(server):
+    server.start()
+    console = server.console()
+    sent = console.submit("/add/server", name="gpu", engine="vllm", base_url="http://127.0.0.1:9")
+    assert "has failed" in console.text(sent.headers["location"])

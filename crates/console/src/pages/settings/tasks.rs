@@ -19,7 +19,7 @@ use tidegate_admin::{AdminError, Result};
 
 use super::changes::Plan;
 use super::low_prices;
-use super::sections::{SECTIONS, Section};
+use super::sections::{ProviderKind, SECTIONS, Section};
 use crate::context::{Context, Page, forbidden};
 use crate::params::{Choice, Link, choice};
 use crate::session::random_id;
@@ -123,7 +123,7 @@ pub(crate) async fn submit(cx: &Context<'_>) -> Result<Response> {
             return Err(AdminError::bad_request(question));
         }
         apply(cx, &steps).await?;
-        Ok(cx.redirect(&match steps.iter().find(|step| step.secret.is_some()) {
+        Ok(cx.redirect(&match steps.iter().find(|step| step.secret.is_some() || step.section.provider == Some(ProviderKind::OwnServer)) {
             Some(step) => step.section.saved(cx, &step.name, true).await,
             None => next,
         }))
