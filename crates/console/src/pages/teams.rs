@@ -102,6 +102,11 @@ fn step(cx: &Context<'_>, path: &str) -> Link {
 
 pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let target = target(cx).await?;
+    let organisation = cx.query.required("organisation")?;
+    if target.kind == "workspace" && !cx.catalog()?.teams.iter().any(|team| team.organisation == organisation) {
+        // That form creates both.
+        return Ok(cx.redirect(&cx.link("/add/team").with("name", &target.name).with("organisation", organisation)));
+    }
     let managers = Managers::of(target.resource.as_ref());
     let mut settings = target.spec.clone();
     settings.as_object_mut().into_iter().for_each(|fields| fields.retain(|name, _| name != "limits" && name != "organisation"));

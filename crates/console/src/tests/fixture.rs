@@ -208,6 +208,9 @@ fn picodollars_a_day(key: &str) -> i128 {
 
 /// The routes of the admin API that the console calls, with their permissions.
 fn admin(changes: Arc<Mutex<Vec<(String, Value)>>>) -> InProcess {
+    async fn read_resource(client: Client) -> Result<Json<Value>> {
+        if client.path.ends_with("/billing") { Err(AdminError::not_found("there is no such resource")) } else { Ok(read(client).await) }
+    }
     async fn read(client: Client) -> Json<Value> {
         let organisation = if client.path.contains("globex") { "globex" } else { "acme" };
         let spec = if client.path.contains("/workspace/") { json!({ "organisation": organisation }) } else { json!({}) };
@@ -245,8 +248,7 @@ fn admin(changes: Arc<Mutex<Vec<(String, Value)>>>) -> InProcess {
     }
     let keys = Needs(Role::KeyAdmin).to("", "");
     let operator = Needs(Role::Operator).to("", "");
-    let reads =
-        ["/status", "/cluster", "/edges", "/rollouts", "/audit", "/history", "/overrides", "/revisions/{n}", "/resources/{kind}/{name}"];
+    let reads = ["/status", "/cluster", "/edges", "/rollouts", "/audit", "/history", "/overrides", "/revisions/{n}"];
     let routes = reads.into_iter().fold(Routes::new(), |routes, path| routes.get(path, read, Read.to("", "")));
     let routes = routes
         .get("/people", read, Read.to("", ""))
@@ -256,6 +258,7 @@ fn admin(changes: Arc<Mutex<Vec<(String, Value)>>>) -> InProcess {
         .get("/credits/entries", read, Read.to("", ""))
         .post("/credits/entries", change, operator)
         .get("/offers", read, Read.to("", ""))
+        .get("/resources/{kind}/{name}", read_resource, Read.to("", ""))
         .get("/resources/{kind}", read, Read.to("", ""))
         .post("/providers/{slug}/test", change, operator)
         .put("/credentials", change, Needs(Role::SecretAdmin).to("", ""))

@@ -108,3 +108,14 @@ async fn an_edit_of_a_key_sends_what_has_changed() {
         assert_eq!(*console.source.changes.lock(), [("/admin/v1/keys/other-key".to_owned(), expected)]);
     }
 }
+
+#[tokio::test]
+async fn a_workspace_of_a_new_organization_gets_the_form_that_creates_both() {
+    let console = Harness::new();
+    let operator = console.cookie_of("operator");
+    let redirect = console.get(&operator, "/team?organisation=initech&workspace=billing").await;
+    let path = redirect.headers["location"].to_str().unwrap().strip_prefix(super::URL).unwrap();
+    let page = console.get(&operator, path).await.text;
+    assert!(page.contains(r#"value="initech""#) && page.contains(r#"value="billing""#), "{page}");
+    assert_eq!(console.get(&operator, "/team?organisation=acme&workspace=billing").await.status, 200);
+}

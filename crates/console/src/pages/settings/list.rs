@@ -52,7 +52,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
 }
 
 fn table(cx: &Context<'_>, section: &Section, resources: &[&ResourceView]) -> Markup {
-    let columns = &section.first[..section.first.len().min(3)];
+    let columns = &section.first[..section.first.len().min(section.columns)];
     let rows = html! {
         (ui::head(&[&["Name"], columns, &["Declared in"]].concat()))
         tbody.dense {

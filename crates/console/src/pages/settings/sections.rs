@@ -23,8 +23,10 @@ pub(super) struct Section {
     pub(super) file_key: &'static str,
     schema: fn() -> Value,
     pub(super) provider: Option<ProviderKind>,
-    /// The fields that the form shows first. The list has the first three as columns.
+    /// The fields that the form shows first.
     pub(super) first: &'static [&'static str],
+    /// How many of those the list shows.
+    pub(super) columns: usize,
     /// For the name, and for the fields with these paths.
     pub(super) examples: (&'static str, &'static [(&'static str, &'static str)]),
 }
@@ -50,6 +52,7 @@ const PROVIDER: Section = Section {
     schema: of::<ProviderConfig>,
     provider: Some(ProviderKind::Vendor),
     first: &["base_url", "inherits", "region", "dialect", "discount", "catalog"],
+    columns: 3,
     examples: ("openai", &[("base_url", "A built-in provider's own")]),
 };
 const OTHER: Section = Section { provider: None, examples: ("", &[]), ..PROVIDER };
@@ -241,6 +244,7 @@ pub(super) const SECTIONS: &[Section] = &[
         file_key: "role_bindings",
         schema: of::<Binding>,
         first: &["role", "groups", "subjects", "organisation", "workspace"],
+        columns: 5,
         examples: ("sre", &[]),
         ..OTHER
     },

@@ -21,8 +21,8 @@ pub(super) fn fields(cx: &Context<'_>) -> Result<Markup> {
     let organisations: Vec<&str> = catalog.teams.iter().filter(|team| team.workspace.is_none()).map(|team| &*team.organisation).collect();
     let only = if let [only] = organisations[..] { only } else { "" };
     Ok(html! {
-        (Input::of(cx, NAME).required().example("engineering").about("It becomes a workspace. The name cannot be changed later."))
-        (Input::of(cx, ORGANISATION).required().or(only).example("acme").suggesting(organisations.iter().map(|name| (*name).to_owned())).about("Who pays. A new name creates one."))
+        (Input::of(cx, NAME).required().or(cx.query.get(NAME.name).unwrap_or_default()).example("engineering").about("It becomes a workspace. The name cannot be changed later."))
+        (Input::of(cx, ORGANISATION).required().or(cx.query.get(ORGANISATION.name).unwrap_or(only)).example("acme").suggesting(organisations.iter().map(|name| (*name).to_owned())).about("Who pays. A new name creates one."))
         (Input::of(cx, MONTHLY).unit("USD a month").example("No limit").about("All keys of the team share it."))
         (Input::of(cx, WARN_AT).unit("percent").example("No warning").about("Of the team's budget. Separate several by commas."))
         (Input::of(cx, PER_PERSON).unit("USD a day").example("No limit").about("Each key that is not personal has it too."))
