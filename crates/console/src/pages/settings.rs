@@ -3,6 +3,7 @@
 //! A change is a `PUT` or `DELETE` of the admin API with the viewer's own roles. So its validation, its rules for secrets, issuers and managers,
 //! and its audit log hold here without being repeated.
 
+pub(super) mod blockers;
 pub(crate) mod changes;
 pub(crate) mod credentials;
 pub(crate) mod editor;

@@ -206,6 +206,18 @@ test("a form whose first response is lost still shows the new secret, and makes 
   assert.equal((await json(page, url("/keys?q=twice"))).keys.length, 1);
 });
 
+test("a refused deletion links to what blocks it, and that of a provider says what is lost", async () => {
+  await page.goto(url("/settings/models/edit?name=tidal/harbor"));
+  await click("Delete…");
+  await page.getByRole("link", { name: /^Open the endpoint/ }).click();
+  assert.equal(await page.locator('[name="spec.upstream_model"]').inputValue(), "harbor");
+
+  await create("providers", { name: "spare", secret: SECRET, "spec.base_url": `http://${at(5)}/v1` });
+  await click("Delete…");
+  assert.match(await page.locator("main").innerText(), /secrets are deleted, so this cannot be taken back/);
+  await confirm();
+});
+
 test("a cheaper alternative leads to a split and its report", async () => {
   await create("models", { name: "tidal/reef-mini" });
   const endpoint = { "spec.model": "tidal/reef-mini", "spec.provider": "brightwater", "spec.upstream_model": "reef-mini" };

@@ -13,9 +13,10 @@ use tidegate_admin::{AdminError, PREFIX, Result, Role};
 use tidegate_spec::catalog::endpoint_name;
 
 use super::sections::ProviderKind;
-use super::{Section, Target, credentials, editor, low_prices};
+use super::{Section, Target, blockers, credentials, editor, low_prices};
 use crate::context::{Context, Page, forbidden};
 use crate::form;
+use crate::pages::fields::items;
 use crate::pages::{diff, teams};
 use crate::params::Link;
 use crate::session::Purpose;
@@ -43,12 +44,15 @@ pub(crate) async fn plan(cx: &Context<'_>) -> Result<Response> {
     }
     let plan = match Plan::of(cx, &target) {
         Ok(plan) => plan,
-        Err(problems) => return Ok(editor::rejected(cx, &target, StatusCode::BAD_REQUEST, &problems)),
+        Err(problems) => return Ok(editor::rejected(cx, &target, StatusCode::BAD_REQUEST, &problems, Markup::default())),
     };
     match plan.dry_run(cx, target.section).await {
         Ok(result) => Ok(cx.show(&review(cx, target.section, &plan, &result))),
-        Err(error) if error.status.is_client_error() => Ok(editor::rejected(cx, &target, error.status, &plan.problems(error))),
-        Err(error) => Ok(editor::rejected(cx, &target, error.status, &[error.message])),
+        Err(error) if error.status.is_client_error() => {
+            let blockers = blockers::links(cx, &error, target.section.kind, &plan.name).await;
+            Ok(editor::rejected(cx, &target, error.status, &plan.problems(error), blockers))
+        }
+        Err(error) => Ok(editor::rejected(cx, &target, error.status, &[error.message], Markup::default())),
     }
 }
 
@@ -162,6 +166,12 @@ fn review(cx: &Context<'_>, section: &Section, plan: &Plan, result: &ChangeRespo
         @if !cx.is_one_server() { label.check { input type="checkbox" name="immediate" checked[is_unused]; "Send it to all edges at once, without a staged rollout" } }
     };
     let body = html! {
+        @if own.iter().any(|change| loses_secret(change)) {
+            p.notice.warn {
+                "Its stored secrets are deleted, so this cannot be taken back. "
+                "If you add it again, its models and prices are those of the catalog, without your edits."
+            }
+        }
         @for change in own { (diff::cards(std::slice::from_ref(change))) }
         @if let Some(question) = plan.spec.as_ref().and_then(low_prices::question) { p.notice.warn { (ui::message(&question)) } }
         @if !others.is_empty() { (further(&others)) }
@@ -176,6 +186,11 @@ fn review(cx: &Context<'_>, section: &Section, plan: &Plan, result: &ChangeRespo
         @if let Some(spec) = &plan.spec { (section.yaml(&plan.name, spec)) }
     };
     Page { title: "Review the change".into(), body, ..Page::default() }
+}
+
+/// Whether it deletes a provider that has a stored secret. The history keeps no secrets.
+fn loses_secret(change: &ChangeView) -> bool {
+    change.after.is_null() && items(&change.before["credentials"]).iter().any(|credential| credential["secret"] == "sealed")
 }
 
 /// What comes and goes with the resource, such as the models of a provider.

@@ -60,8 +60,9 @@ pub(super) fn view(cx: &Context<'_>, target: &Target, outcome: Markup) -> Page {
 }
 
 /// The form again, with everything that was typed except for a secret.
-pub(super) fn rejected(cx: &Context<'_>, target: &Target, status: StatusCode, problems: &[String]) -> Response {
-    (status, cx.show(&view(cx, target, ui::rejection(&cx.form, status, problems)))).into_response()
+pub(super) fn rejected(cx: &Context<'_>, target: &Target, status: StatusCode, problems: &[String], blockers: Markup) -> Response {
+    let outcome = html! { (ui::rejection(&cx.form, status, problems)) (blockers) };
+    (status, cx.show(&view(cx, target, outcome))).into_response()
 }
 
 fn form(cx: &Context<'_>, target: &Target, spec: &Value) -> Markup {

@@ -32,7 +32,7 @@ pub(crate) async fn run(cx: &Context<'_>) -> Result<Response> {
         .and_then(|spec| result(&spec, cx.form.get("sample").unwrap_or_default()).map_err(|problem| vec![problem]));
     Ok(match tried {
         Ok(result) => cx.show(&editor::view(cx, &target, ui::card("Result", "", result))),
-        Err(problems) => editor::rejected(cx, &target, StatusCode::BAD_REQUEST, &problems),
+        Err(problems) => editor::rejected(cx, &target, StatusCode::BAD_REQUEST, &problems, Markup::default()),
     })
 }
 
