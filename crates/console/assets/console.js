@@ -163,6 +163,25 @@ if (document.querySelector("[data-live]")) setTimeout(refresh, REFRESH_MS);
 /** The turns that each column's model has completed. @type {WeakMap<HTMLElement, Message[]>} */
 const conversations = new WeakMap();
 
+/** Why a response has ended, where that is not the model's own choice. @type {Record<string, string>} */
+const ENDINGS = {
+  length: "Cut off: the limit of output tokens is reached. Reasoning counts toward it.",
+  content_filter: "Stopped by a content filter.",
+  error: "Cut off by an error.",
+};
+
+/**
+ * Adds text to an output. It continues the last paragraph if that is of the same kind.
+ * @param {HTMLElement} output
+ * @param {string} kind `user`, `assistant`, `reasoning`, `refusal` or `ending`
+ * @param {string} text
+ */
+function write(output, kind, text) {
+  const last = output.lastElementChild;
+  if (last?.className === kind) last.append(text);
+  else output.append(Object.assign(document.createElement("p"), { className: kind, textContent: text }));
+}
+
 /**
  * Streams one model's response into its column of the playground.
  * @param {HTMLElement} column
@@ -178,16 +197,18 @@ async function stream(column, { edge, requests, key, system, prompt, parameters,
   const earlier = (isReply && conversations.get(column)) || [];
   const messages = [...earlier, { role: "user", content: prompt }];
   conversations.set(column, earlier);
-  const turn = (/** @type {Message} */ { role, content }) =>
-    Object.assign(document.createElement("p"), { className: role, textContent: content });
-  output.replaceChildren(...(earlier.length > 0 ? messages.map(turn) : []));
-  let reply = "";
+  output.replaceChildren();
+  if (earlier.length > 0) for (const { role, content } of messages) write(output, role, content);
   output.classList.remove("failed");
   link.hidden = true;
   if (!model.value) return;
+
   output.setAttribute("aria-busy", "true");
   const began = performance.now();
   const elapsed = () => `${((performance.now() - began) / 1000).toFixed(2)} s`;
+  let reply = "";
+  let hasBegun = false;
+  let finishReason = "";
   try {
     const response = await fetch(`${edge}/v1/chat/completions`, {
       method: "POST",
@@ -211,27 +232,74 @@ async function stream(column, { edge, requests, key, system, prompt, parameters,
       for (const line of lines.filter((line) => line.startsWith("data: {"))) {
         const chunk = JSON.parse(line.slice(6));
         if (chunk.error) throw new Error(chunk.error.message);
-        const text = chunk.choices?.[0]?.delta?.content;
-        if (text && !reply) show("first", elapsed());
-        if (text) output.append(text);
-        if (text && earlier.length > 0) output.scrollTop = output.scrollHeight;
-        reply += text ?? "";
+        const { delta = {}, finish_reason } = chunk.choices?.[0] ?? {};
+        const texts = { reasoning: delta.reasoning ?? delta.reasoning_content, refusal: delta.refusal, assistant: delta.content };
+        for (const [kind, text] of Object.entries(texts).filter(([, text]) => text)) {
+          if (!hasBegun) show("first", elapsed());
+          hasBegun = true;
+          write(output, kind, text);
+          if (kind !== "reasoning") reply += text;
+          if (earlier.length > 0) output.scrollTop = output.scrollHeight;
+        }
+        finishReason = finish_reason ?? finishReason;
         if (chunk.provider) show("provider", chunk.provider);
         if (chunk.usage) show("tokens", `${chunk.usage.prompt_tokens} in, ${chunk.usage.completion_tokens} out`);
         if (chunk.usage?.cost !== undefined) show("cost", `$${chunk.usage.cost.toFixed(6)}`);
       }
     }
+
     show("total", elapsed());
-    conversations.set(column, [...messages, { role: "assistant", content: reply }]);
+    const ending = ENDINGS[finishReason] ?? (reply ? "" : "The response has no text.");
+    if (ending) write(output, "ending", ending);
+    // Providers reject a turn without text.
+    if (reply) conversations.set(column, [...messages, { role: "assistant", content: reply }]);
     column.closest("form")?.querySelector("[data-reply]")?.removeAttribute("hidden");
     link.href = requests.replace("{id}", encodeURIComponent(response.headers.get("x-generation-id") ?? ""));
     link.hidden = !requests;
   } catch (error) {
     if (signal.aborted) return;
     output.classList.add("failed");
-    output.append(reply ? "\n\n" : "", error instanceof Error ? error.message : String(error));
+    write(output, "ending", error instanceof Error ? error.message : String(error));
   } finally {
     if (!signal.aborted) output.removeAttribute("aria-busy");
+  }
+}
+
+/**
+ * What a column shows and has said.
+ * @typedef {{ model: string, messages: Message[], paragraphs: string[][], figures: string[], link: string }} SavedColumn
+ */
+
+/**
+ * Keeps the conversations in the page's entry of the history, for Back. The key is never kept.
+ * @param {HTMLFormElement} form
+ */
+function save(form) {
+  /** @type {SavedColumn[]} */
+  const columns = all("[data-column]", HTMLElement, form).map((column) => ({
+    model: all("input", HTMLInputElement, column)[0].value,
+    messages: conversations.get(column) ?? [],
+    paragraphs: all("[data-output] p", HTMLElement, column).map((paragraph) => [paragraph.className, paragraph.textContent ?? ""]),
+    figures: all("[data-figure]", HTMLElement, column).map((figure) => figure.textContent ?? ""),
+    link: all("a:not([hidden])", HTMLAnchorElement, column)[0]?.href ?? "",
+  }));
+  history.replaceState({ columns }, "");
+}
+
+/**
+ * @param {HTMLFormElement} form
+ * @param {SavedColumn[]} columns
+ */
+function restore(form, columns) {
+  for (const [at, { model, messages, paragraphs, figures, link }] of columns.entries()) {
+    if (at >= all("[data-column]", HTMLElement, form).length) addColumn(form);
+    const column = all("[data-column]", HTMLElement, form)[at];
+    all("input", HTMLInputElement, column)[0].value = model;
+    conversations.set(column, messages);
+    for (const [kind, text] of paragraphs) write(all("[data-output]", HTMLElement, column)[0], kind, text);
+    for (const [position, figure] of all("[data-figure]", HTMLElement, column).entries()) figure.replaceChildren(figures[position]);
+    Object.assign(all("a", HTMLAnchorElement, column)[0], { href: link, hidden: !link });
+    if (messages.length > 0) form.querySelector("[data-reply]")?.removeAttribute("hidden");
   }
 }
 
@@ -257,10 +325,14 @@ function addColumn(form) {
 }
 
 for (const form of all("form[data-edge]", HTMLFormElement)) {
+  restore(form, history.state?.columns ?? []);
   let running = new AbortController();
   const stop = () => {
     running.abort();
-    for (const output of all("[aria-busy]", HTMLElement, form)) output.removeAttribute("aria-busy");
+    for (const output of all("[aria-busy]", HTMLElement, form)) {
+      output.removeAttribute("aria-busy");
+      write(output, "ending", "Stopped.");
+    }
   };
   form.querySelector("[data-stop]")?.addEventListener("click", stop);
   for (const button of all("[data-add]", HTMLButtonElement, form)) {
@@ -286,6 +358,6 @@ for (const form of all("form[data-edge]", HTMLFormElement)) {
     const isReply = Boolean(event.submitter?.hasAttribute("data-reply"));
     const texts = { edge, requests, key: key.value.trim(), system: system.value.trim(), prompt: prompt.value };
     const run = { ...texts, parameters, isReply, signal: running.signal };
-    for (const column of all("[data-column]", HTMLElement, form)) stream(column, run);
+    for (const column of all("[data-column]", HTMLElement, form)) stream(column, run).then(() => save(form));
   });
 }

@@ -53,7 +53,9 @@ fn prompt(models: &[&str], key: Option<&str>) -> Markup {
     html! {
         section.card {
             noscript { p.notice.warn { "The playground needs JavaScript." } }
-            (ui::field("API key. It goes from this page to the API, and is not stored. Requests are charged to it.", html! { input #key type="password" value=[key] required autocomplete="off"; }))
+            (ui::field("API key. It goes from this page to the API, and is not stored. Requests are charged to it.", html! {
+                input #key type="password" value=[key] required autocomplete="off" pattern=r"\s*[!-~]+\s*" title="The whole key, without “…” or spaces in it";
+            }))
             (ui::field("Prompt", html! { textarea #prompt rows="3" required { "Explain in three sentences why there are two tides a day." } }))
             details {
                 summary { "System prompt and parameters" }
@@ -85,7 +87,8 @@ fn column(number: usize, model: &str) -> Markup {
             (ui::field(&format!("Model {number}"), html! { input list="models" value=(model) autocomplete="off"; }))
             div.output data-output role="region" aria-label={ "Response " (number) } tabindex="0" {}
             dl.facts { @for (name, label) in figures { dt { (label) } dd data-figure=(name) { "–" } } }
-            a hidden { "Show this request" }
+            // In another tab, so that this one keeps the key.
+            a hidden target="_blank" { "Show this request" }
         }
     }
 }

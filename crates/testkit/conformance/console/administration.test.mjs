@@ -165,6 +165,35 @@ test("a model and its price lead to the first response, and the playground holds
   assert.equal(await page.getByLabel("API key").inputValue(), key);
 });
 
+test("the playground shows a cut response, reasoning and a refusal as such, and keeps them after Back", async () => {
+  const texts = (kind) => page.locator(`[data-output] .${kind}`).allInnerTexts();
+  const run = async () => {
+    await click("Run");
+    await page.getByRole("link", { name: "Show this request" }).waitFor();
+  };
+  await page.goto(url("/playground"));
+  await page.getByLabel("API key").fill(`${key.slice(0, 12)}…`);
+  assert.ok(await page.getByLabel("API key").evaluate((input) => input.validity.patternMismatch));
+  await page.getByLabel("API key").fill(key);
+  await page.getByText("System prompt and parameters").click();
+  await page.getByLabel("Most output tokens").fill("2");
+  await run();
+  assert.match((await texts("ending")).join(), /^Cut off/);
+
+  const chunks = [{ delta: { reasoning: "Let me see" } }, { delta: { refusal: "I cannot" } }, { delta: {}, finish_reason: "stop" }];
+  const body = chunks.map((choice) => `data: ${JSON.stringify({ choices: [choice] })}\n\n`).join("");
+  const headers = { "access-control-allow-origin": "*" };
+  await page.route("**/v1/chat/completions", (route) => route.fulfill({ body, headers }), { times: 1 });
+  await run();
+  await waitFor("the conversation is saved", () => page.evaluate(() => JSON.stringify(history.state).includes("I cannot")));
+  await page.goto(url("/models"));
+  await page.goBack();
+  await page.getByRole("button", { name: "Reply" }).waitFor();
+  assert.deepEqual([await texts("reasoning"), await texts("refusal"), await texts("ending")], [["Let me see"], ["I cannot"], []]);
+  assert.ok(!JSON.stringify(await page.evaluate(() => history.state)).includes(key));
+  await assertAccessible(page);
+});
+
 test("a key is renamed, restricted, disabled and enabled", async () => {
   const becomes = (status) => waitFor(`the key gets ${status}`, async () => (await send()).status === status);
   const edit = async (label, value) => {
