@@ -124,6 +124,10 @@ pub fn rank(windows: &[Window], measure: Measure) -> Vec<Ranked> {
         }
     };
     let mut rows: Vec<Ranked> = current.iter().map(row).collect();
+    // What has fallen to nothing stays for one window, with its -100%.
+    let unused = MarketTotals::default();
+    let gone = windows.get(1).into_iter().flat_map(Window::keys).filter(|name| !current.contains_key(*name));
+    rows.extend(gone.map(|name| row((name, &unused))).filter(|row| row.growth.is_some()));
     // The sort is stable, so ties stay in the order of their names.
     rows.sort_by_cached_key(|row| std::cmp::Reverse(measure.exact(&row.totals)));
     rows
@@ -169,6 +173,14 @@ mod tests {
         let growth = |windows: &[Window]| rank(windows, Measure::Tokens).into_iter().map(|row| row.growth).collect::<Vec<_>>();
         assert_eq!(growth(&[now.clone(), before.clone(), before.clone()]), [Some(Growth::Change(0.5)), Some(Growth::New), None]);
         assert_eq!(growth(&[now, before, Window::new()]), [None, None, None]);
+    }
+
+    #[test]
+    fn a_name_that_has_fallen_to_nothing_is_last() {
+        let before = window(&[("gone", 100, 0, 100), ("kept", 5, 0, 1), ("rare", 1, 0, 1)]);
+        let rows = rank(&[window(&[("kept", 5, 0, 1)]), before.clone(), before], Measure::Tokens);
+        let rows: Vec<_> = rows.iter().map(|row| (row.name.as_str(), row.growth)).collect();
+        assert_eq!(rows, [("kept", None), ("gone", Some(Growth::Change(-1.0)))]);
     }
 
     #[test]

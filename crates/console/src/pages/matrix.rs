@@ -90,6 +90,14 @@ impl<'a> Present<'a> {
         if is_out { ObservedState::Drained } else { self.row(&offer.endpoint.name, region).map_or(ObservedState::Unknown, |row| row.state) }
     }
 
+    /// Whether no request of these regions would go to it.
+    pub(super) fn is_drained_in_all(&self, offer: Offer<'_>, regions: &[String]) -> bool {
+        if regions.is_empty() {
+            return self.state(offer, UNNAMED_REGION) == ObservedState::Drained;
+        }
+        regions.iter().all(|region| self.state(offer, region) == ObservedState::Drained)
+    }
+
     /// Whether an override drains or disables it.
     pub(super) fn is_taken_out(&self, offer: Offer<'_>, region: &str) -> bool {
         self.is_forced(offer, region, Effect::Drain) || self.is_forced(offer, region, Effect::Disable)

@@ -205,6 +205,8 @@ fn leaders(cx: &Context<'_>, view: &View<'_>, data: &Rankings) -> Markup {
                     td.num.muted { (format::percent(rest.iter().filter_map(|row| row.share).sum())) }
                     td {}
                 }
+            } @else if data.weekly.iter().any(|series| series.name == charts::OTHERS) {
+                tr { td {} td.muted colspan="4" { (charts::swatch(9)) "Others, in earlier weeks" } }
             }
         }
     };

@@ -16,7 +16,7 @@ use crate::catalog::{Catalog, ModelInfo, Offer};
 use crate::context::Context;
 use crate::data::{Slice, Uptime};
 use crate::market::{self, Growth, Market, MarketTotals, Measure};
-use crate::ui::charts;
+use crate::ui::{self, charts};
 use crate::uptime::{self, Bar, Span};
 
 /// One model. Figures are over those of its endpoints that pass the filters.
@@ -25,6 +25,8 @@ pub(super) struct Item {
     pub(super) slug: String,
     pub(super) name: String,
     pub(super) market: Market,
+    /// Whether all these endpoints are drained. Otherwise the figures leave out those that are.
+    pub(super) drained: bool,
     /// Unix seconds.
     pub(super) released_at: Option<u64>,
     pub(super) capabilities: Vec<&'static str>,
@@ -35,6 +37,8 @@ pub(super) struct Item {
     pub(super) prompt: Rate,
     #[serde(rename = "completion_usd_per_million", serialize_with = "per_million")]
     pub(super) completion: Rate,
+    #[serde(skip)]
+    pub(super) blended_price: f64,
     /// The median of the endpoints' medians over the last 30 minutes.
     pub(super) first_token_p50_ms: Option<f64>,
     pub(super) tokens_per_second_p50: Option<f64>,
@@ -58,7 +62,7 @@ pub(super) fn per_million<S: Serializer>(rate: &Rate, serializer: S) -> std::res
 
 impl Item {
     pub(super) fn tags(&self) -> Markup {
-        html! { span.tags { @for capability in &self.capabilities { span.tag { (capability) } } } }
+        html! { span.tags { @if self.drained { (ui::state("off", "Drained")) } @for capability in &self.capabilities { span.tag { (capability) } } } }
     }
 
     pub(super) fn strip(&self, now_ms: u64) -> Markup {
@@ -88,7 +92,12 @@ pub(super) async fn load(
     regions.retain(|one| region.is_none_or(|region| region == one));
     let allowed = allowed_models(cx, catalog);
     let item = |model: &ModelInfo| {
-        let offers: Vec<Offer<'_>> = catalog.offers_of(&model.slug).filter(|offer| wanted(model, *offer)).collect();
+        let mut offers: Vec<Offer<'_>> = catalog.offers_of(&model.slug).filter(|offer| wanted(model, *offer)).collect();
+        let is_drained = |offer: &Offer<'_>| present.is_drained_in_all(*offer, &regions);
+        let drained = offers.iter().all(is_drained);
+        if !drained {
+            offers.retain(|offer| !is_drained(offer));
+        }
         let cheapest = offers.iter().min_by(|a, b| a.prices.blended().total_cmp(&b.prices.blended()))?;
         let rows = || offers.iter().flat_map(|offer| regions.iter().filter_map(|region| present.row(&offer.endpoint.name, region)));
         let bars = best_hours(&offers, &regions, &history);
@@ -98,11 +107,13 @@ pub(super) async fn load(
             slug: model.slug.clone(),
             name: model.name.clone(),
             market: model.market,
+            drained,
             released_at: Some(model.created).filter(|at| *at > 0),
             capabilities: CAPABILITIES.into_iter().filter(has).collect(),
             context_length: offers.iter().map(|offer| offer.endpoint.context_length).max()?,
             prompt: cheapest.prices.prompt,
             completion: cheapest.prices.completion,
+            blended_price: cheapest.prices.blended(),
             first_token_p50_ms: matrix::median(rows().filter_map(|row| row.first_token_p50_ms)),
             tokens_per_second_p50: matrix::median(rows().filter_map(|row| row.tokens_per_second_p50)),
             uptime: uptime::overall(&bars),

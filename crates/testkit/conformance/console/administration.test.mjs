@@ -247,6 +247,20 @@ test("a refused deletion links to what blocks it, and that of a provider says wh
   await confirm();
 });
 
+test("a drained provider sets no price, and its page follows a drain that is made elsewhere", async () => {
+  const command = (...words) => tidegate(...words, "--reason", "a test", "--data-dir", sandbox.path("data"));
+  const offer = async () => (await json(page, url("/compare?model=tidal/harbor")))[0];
+  await create("providers", { name: "bargain", secret: SECRET, "spec.base_url": `http://${at(10)}/v1` });
+  const endpoint = { "spec.model": "tidal/harbor", "spec.provider": "bargain", "spec.context_length": "9000" };
+  await create("endpoints", { ...endpoint, "spec.upstream_model": "harbor", "spec.prices.prompt": "1", "spec.prices.completion": "2" });
+  assert.equal((await offer()).prompt_usd_per_million, "1");
+
+  await page.goto(url("/health/bargain"));
+  command("drain", "provider", "bargain");
+  await page.getByText("bargain is drained").waitFor();
+  assert.deepEqual([(await offer()).prompt_usd_per_million, (await offer()).drained], ["2000.5", false]);
+});
+
 test("a cheaper alternative leads to a split and its report", async () => {
   await create("models", { name: "tidal/reef-mini" });
   const endpoint = { "spec.model": "tidal/reef-mini", "spec.provider": "brightwater", "spec.upstream_model": "reef-mini" };

@@ -86,8 +86,8 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
         note: format::count(offers.len(), "endpoint"),
         controls: ui::tabs("Time range", &cx.here(), "range", &SPANS, span.name),
         body: html! {
-            @for entry in &data.overrides { (in_force(cx, entry)) }
             div.stack #live data-live {
+                @if !data.overrides.is_empty() { div.stack { @for entry in &data.overrides { (in_force(cx, entry)) } } }
                 (ui::card(&matrix::title("endpoint", &regions), &matrix::legend(span.value), html! { (table(cx, &data, &regions, &history)) (paging.links(&cx.here())) }))
                 (incidents::card(cx, &catalog, &data.incidents, span.value))
                 (quality::incidents(cx, &catalog, &data.quality_incidents))

@@ -12,7 +12,7 @@ use crate::ui::{self, format};
 
 /// The most used of the chat models that cost at least a tenth less and have the same capabilities; then the newest.
 pub(super) async fn load(cx: &Context<'_>, catalog: &Catalog, item: &Item) -> Result<Vec<Item>> {
-    let lowest = catalog.offers_of(&item.slug).map(|offer| offer.prices.blended()).fold(f64::MAX, f64::min);
+    let lowest = item.blended_price;
     if item.market != Market::Chat || lowest == 0.0 {
         return Ok(Vec::new());
     }
@@ -21,6 +21,7 @@ pub(super) async fn load(cx: &Context<'_>, catalog: &Catalog, item: &Item) -> Re
         model.market == Market::Chat && offer.prices.blended() <= lowest * 0.9 && is_capable()
     })
     .await?;
+    cheaper.retain(|other| !other.drained);
     cheaper.sort_by_key(|other| std::cmp::Reverse((other.tokens, other.released_at)));
     cheaper.truncate(5);
     Ok(cheaper)

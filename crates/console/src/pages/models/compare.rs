@@ -3,6 +3,7 @@
 use axum::response::Response;
 use maud::{Markup, html};
 use tidegate_admin::{AdminError, Result};
+use tidegate_ledger::Rate;
 
 use crate::context::{Context, Page};
 use crate::market::Market;
@@ -47,7 +48,7 @@ fn table(cx: &Context<'_>, items: &[Item]) -> Markup {
         thead { tr { th { span.hidden { "Property" } } @for item in items { th { a href=(cx.link_to("/models", &item.slug)) { h2 { (item.name) } } (item.slug) } } } }
         tbody {
             (figure("Input, $ per million", |item| Some(-(item.prompt.picodollars() as f64)), |item| format::rate(item.prompt)))
-            (figure("Output, $ per million", |item| Some(-(item.completion.picodollars() as f64)), |item| format::rate(item.completion)))
+            (figure("Output, $ per million", |item| output_price(item).map(|rate| -(rate.picodollars() as f64)), |item| format::or_dash(output_price(item), format::rate)))
             (figure("Context", |item| Some(item.context_length.into()), |item| format::context(item.context_length)))
             (figure("Time to first token, p50", |item| item.first_token_p50_ms.map(|millis| -millis), |item| format::or_dash(item.first_token_p50_ms, format::latency)))
             (figure("Tokens/s, p50", |item| item.tokens_per_second_p50, |item| format::or_dash(item.tokens_per_second_p50, format::compact)))
@@ -61,6 +62,11 @@ fn table(cx: &Context<'_>, items: &[Item]) -> Markup {
         }
     };
     ui::table("Comparison", rows)
+}
+
+/// Only chat models have one.
+fn output_price(item: &Item) -> Option<Rate> {
+    (item.market == Market::Chat).then_some(item.completion)
 }
 
 const MOST: usize = 6;

@@ -98,9 +98,10 @@ pub(super) async fn load(cx: &Context<'_>, catalog: &Catalog, window: &Range<u32
         // A key that is revoked sends no more traffic.
         let Some(preferences) = policy else { continue };
         let is_healthy = |endpoint: &str| {
-            catalog.offer(endpoint).is_some_and(|offer| present.state(offer, region) == ObservedState::Up)
-                && present.row(endpoint, region).is_some_and(|row| row.verdict == RegionVerdict::Healthy)
-                && history.get(endpoint, region).and_then(|series| uptime::overall(&series.bars)) >= Some(0.99)
+            let Some(offer) = catalog.offer(endpoint) else { return false };
+            let verdict = present.row(endpoint, region).map(|row| row.verdict).unwrap_or_default();
+            let uptime = history.get(endpoint, region).and_then(|series| uptime::overall(&series.bars));
+            has_no_known_fault(present.state(offer, region), verdict, uptime)
         };
         if let Some(alternative) = alternatives::cheapest(catalog, offer, totals, preferences, is_healthy) {
             let (saving, cost, keys) = found.entry((&offer.endpoint.name, &alternative.offer.endpoint.name)).or_default();
@@ -135,6 +136,13 @@ pub(super) async fn load(cx: &Context<'_>, catalog: &Catalog, window: &Range<u32
     Ok(found.into_iter().filter_map(row).collect())
 }
 
+/// An idle endpoint counts: a cheaper one that nobody uses is the very case to find.
+fn has_no_known_fault(state: ObservedState, verdict: RegionVerdict, uptime: Option<f64>) -> bool {
+    matches!(state, ObservedState::Up | ObservedState::Unknown)
+        && verdict == RegionVerdict::Healthy
+        && uptime.is_none_or(|share| share >= 0.99)
+}
+
 pub(super) fn card(cx: &Context<'_>, savings: &[Saving], window: &str) -> Markup {
     let rows = html! {
         (ui::head(&["Model", "Served by", "Alternative", "Keys", "#Saving", "(Split)"]))
@@ -151,12 +159,13 @@ pub(super) fn card(cx: &Context<'_>, savings: &[Saving], window: &str) -> Markup
             }
         }
     };
-    let advice = "No endpoint is up, allowed for the key, no worse in context, precision and data policy, and at least 5% cheaper.";
+    let advice =
+        "No endpoint is healthy or idle, allowed for the key, no worse in context, precision and data policy, and at least 5% cheaper.";
     let body = if savings.is_empty() { ui::empty("No saving found", advice) } else { ui::table("Cheaper endpoints", rows) };
     ui::card(
         "Same model, cheaper and healthy",
         &format!(
-            "{window}, estimated at today's prices. An alternative is up, allowed, and no worse in context, precision and data policy. A key's `preferences.order` moves its traffic."
+            "{window}, estimated at today's prices. An alternative is healthy or idle, allowed, and no worse in context, precision and data policy. A key's `preferences.order` moves its traffic."
         ),
         body,
     )
@@ -164,3 +173,23 @@ pub(super) fn card(cx: &Context<'_>, savings: &[Saving], window: &str) -> Markup
 
 /// The combinations of endpoint, region and key with the highest cost. Each key's policy has to be parsed.
 const MOST_GROUPS: usize = 500;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_known_fault_rules_an_alternative_out() {
+        let table = [
+            (ObservedState::Up, RegionVerdict::Healthy, Some(0.99), true),
+            (ObservedState::Unknown, RegionVerdict::Healthy, None, true),
+            (ObservedState::Unknown, RegionVerdict::Healthy, Some(0.98), false),
+            (ObservedState::Unknown, RegionVerdict::Ejected, None, false),
+            (ObservedState::Drained, RegionVerdict::Healthy, Some(1.0), false),
+            (ObservedState::Down, RegionVerdict::Healthy, Some(1.0), false),
+        ];
+        for (state, verdict, uptime, expected) in table {
+            assert_eq!(has_no_known_fault(state, verdict, uptime), expected, "{state:?} {verdict:?} {uptime:?}");
+        }
+    }
+}
