@@ -332,6 +332,17 @@ impl<'a> Context<'a> {
 
     /// Responds with `data` in the format that the request asks for.
     pub(crate) fn respond<T: Serialize>(&self, data: &T, csv: Option<fn(&T) -> String>, page: impl FnOnce() -> Page) -> Result<Response> {
+        self.respond_as(self.page_name(), data, csv, page)
+    }
+
+    /// The same with another name of the CSV file, such as one that has its period.
+    pub(crate) fn respond_as<T: Serialize>(
+        &self,
+        file: &str,
+        data: &T,
+        csv: Option<fn(&T) -> String>,
+        page: impl FnOnce() -> Page,
+    ) -> Result<Response> {
         #[derive(Serialize)]
         struct Envelope<'a, T> {
             updated_at: UnixMillis,
@@ -350,7 +361,7 @@ impl<'a> Context<'a> {
             }
             (Format::Csv, Some(csv)) => {
                 let text = csv(data);
-                self.download(self.page_name(), text.lines().count() > 1, text.into())?
+                self.download(file, text.lines().count() > 1, text.into())?
             }
             (Format::Csv, None) => return Err(AdminError::bad_request("This page has no CSV form. Use `format=json`.")),
         })

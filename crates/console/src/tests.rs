@@ -3,6 +3,7 @@
 pub(crate) mod fixture;
 mod forms;
 mod large_company;
+mod money;
 mod roles;
 mod verdict;
 

@@ -59,6 +59,9 @@ const NAVIGATION: [(&str, &[Entry]); 4] = [
     ),
 ];
 
+/// The parameters that a switch of the scope keeps. Others may name what the new scope lacks.
+const KEPT_IN_ANY_SCOPE: [&str; 8] = ["demo", "month", "from", "to", "days", "range", "by", "currency"];
+
 impl Visit {
     /// A page without navigation, for people who are not signed in.
     pub(crate) fn bare_page(&self, title: &str, body: Markup) -> Html<String> {
@@ -139,7 +142,7 @@ fn side(cx: &Context<'_>) -> Markup {
                 select name="scope" aria-label="Organization or workspace" data-submits {
                     @for scope in &scopes { option value=(scope.parameter()) selected[*scope == cx.scope] { (scope.label()) } }
                 }
-                @if let Some(demo) = cx.query.get("demo") { input type="hidden" name="demo" value=(demo); }
+                @for (name, value) in cx.query.iter().filter(|(name, _)| KEPT_IN_ANY_SCOPE.contains(name)) { input type="hidden" name=(name) value=(value); }
                 button.without-script { "Switch" }
             }
         } @else if !cx.scope.is_mesh() {

@@ -41,14 +41,16 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     };
     let paging = Paging::new(cx.query.number("page")?, 100, organisations.len());
     let data = Credits { month: month.to_string(), organisations, entries };
-    cx.respond(&data, Some(as_csv), || Page {
+    cx.respond_as(&format!("credits-{month}"), &data, Some(as_csv), || Page {
         title: "Credits".into(),
         note: month.label(),
         body: html! {
             (ui::filters(&cx.here(), &["month"], month.select(cx)))
             section.card {
-                @if data.organisations.is_empty() {
-                    (ui::empty("No prepaid credits", "Credits belong to a whole organization. It becomes prepaid with its first top-up."))
+                @if cx.scope.workspace.is_some() || cx.scope.key.is_some() {
+                    (ui::empty("Credits belong to the whole organization", "Switch to its scope to see them. That needs a role there, such as `finance`."))
+                } @else if data.organisations.is_empty() {
+                    (ui::empty("No prepaid credits", "An organization becomes prepaid with its first top-up."))
                 } @else {
                     (table(cx, month, paging.of(&data.organisations))) (paging.links(&cx.here()))
                 }

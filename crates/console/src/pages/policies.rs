@@ -49,8 +49,10 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let requests = |name: &str, value: &str, label: &str| {
         html! { @if cx.rights.has(Right::Details) { p { a href=(cx.link("/requests").with(name, value)) { (label) } } } }
     };
-    let counted =
-        if data.activity.is_some() { cx.say("Counts are since the server started.", "Counts are since the edges started.") } else { "" };
+    let counted = match data.activity {
+        Some(_) => cx.say("Counts are since the server started.", "Counts are since the edges started."),
+        None => "The counts include all organizations, so they need an admin role such as `viewer`.",
+    };
     cx.respond(&data, None, || Page {
         title: "Policies and tools".into(),
         body: html! {

@@ -137,7 +137,8 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
         savings: cx.optional("The list of cheaper endpoints", savings).unwrap_or_default(),
         ranking,
     };
-    cx.respond(&data, Some(as_csv), || Page {
+    let [from, to] = [windows[0].start, windows[0].end - 1].map(|day| format::date(Period::Day(day).begins_ms()));
+    cx.respond_as(&format!("rankings-{from}-to-{to}"), &data, Some(as_csv), || Page {
         title: "Rankings".into(),
         controls: html! { (ui::tabs("Group by", &cx.here(), "by", &BY, view.by.name)) (ui::tabs("Measure", &cx.here(), "measure", &MEASURES, view.measure.name)) },
         body: body(cx, &view, &data),

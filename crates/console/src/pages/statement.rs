@@ -184,6 +184,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
                 @if data.total.figures.estimated > Money::ZERO {
                     p.note { (ui::money(data.total.figures.estimated)) " of the total is estimated, because providers reported no usage for interrupted or broken responses." }
                 }
+                (ui::own_credentials_note(data.total.figures.cost + data.total.figures.fee - data.total.figures.charged))
                 @if let Some(Currency { code, per_dollar }) = &data.currency { p.note { "1 US dollar is " (per_dollar) " " (code) " in this month." } }
             }
             (currency::form(cx, month, rate.as_ref()))
@@ -282,15 +283,21 @@ fn dimensions(cx: &Context<'_>) -> Result<Vec<Dimension>> {
             .ok_or_else(|| AdminError::bad_request(format!("`by` cannot be `{name}`. Use `tag:NAME`, or one of: {known}.")))?;
         Ok(Dimension { name: (*name).to_owned(), label: label.to_owned(), facet })
     };
-    if names.len() > 3 || names.iter().collect::<BTreeSet<_>>().len() < names.len() {
+    // The form is sent as soon as one dimension is chosen, which may be that of another field.
+    let mut seen = BTreeSet::new();
+    names.retain(|name| seen.insert(*name));
+    if names.len() > 3 {
         return Err(AdminError::bad_request("Choose up to three different dimensions."));
     }
-    let all: Vec<Dimension> = names.iter().map(dimension).collect::<Result<_>>()?;
+    let mut all: Vec<Dimension> = names.iter().map(dimension).collect::<Result<_>>()?;
     let facets = || all.iter().map(|dimension| dimension.facet);
     if facets().any(|facet| facet == Facet::User) && !facets().all(Facet::is_kept_for_end_users) {
-        return Err(AdminError::bad_request(
-            "Totals of end users are kept only by organization, workspace, key and region. Choose among these.",
-        ));
+        let message = "Totals of end users are kept only by organization, workspace, key and region.";
+        if cx.format()? != Format::Html {
+            return Err(AdminError::bad_request(format!("{message} Choose among these.")));
+        }
+        cx.lacks(format!("{message} The other dimensions are left out."));
+        all.retain(|dimension| dimension.facet.is_kept_for_end_users());
     }
     Ok(all)
 }

@@ -53,7 +53,7 @@ struct Row {
 }
 
 /// `None` is by day. People are found by their keys.
-pub(crate) const BY: [Choice<Option<Facet>>; 12] = [
+pub(crate) const BY: [Choice<Option<Facet>>; 13] = [
     choice("model", "Model", Some(Facet::Model)),
     choice("requested", "Requested name", Some(Facet::Requested)),
     choice("provider", "Provider", Some(Facet::Provider)),
@@ -64,6 +64,7 @@ pub(crate) const BY: [Choice<Option<Facet>>; 12] = [
     choice("key", "Key", Some(Facet::Key)),
     choice("user", "End user", Some(Facet::User)),
     choice("app", "App", Some(Facet::App)),
+    choice("tags", "Cost tags", Some(Facet::Tags)),
     choice("region", "Region", Some(Facet::Region)),
     choice("day", "Day", None),
 ];
@@ -86,24 +87,26 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let kept = first_kept.unwrap_or_default().clamp(days.start, days.end)..days.end;
     let periods = periods(&kept, by.value);
     let mut sums = Sums::load(cx, &slice, by, &periods).await?;
+    let [from, to] = [days.start, days.end - 1].map(|day| format::date(Period::Day(day).begins_ms()));
     if cx.format()? == Format::Csv {
         let name = ["key", "person"].contains(&by.name).then(|| format!("{}_name", by.name));
         let head: Vec<&str> = [by.name].into_iter().chain(name.as_deref()).chain(COUNTS).chain(AMOUNTS).collect();
-        return cx.stream_csv(cx.page_name(), &head, move |cx, file| Box::pin(write_csv(cx, file, by.name, sums))).await;
+        return cx.stream_csv(&format!("usage-{from}-to-{to}"), &head, move |cx, file| Box::pin(write_csv(cx, file, by.name, sums))).await;
     }
 
     let mut charged_usd = sums.chart(cx, &slice, by, &periods).await?;
     let paging = Paging::new(cx.query.number("page")?, 50, sums.rows.len());
     let shown = if cx.format()? == Format::Html { paging.of(&sums.rows) } else { &sums.rows };
     let charted = &sums.rows[..sums.rows.len().min(charged_usd.len())];
-    let key_names = cx.key_names(keys_of(&sums, by.name, shown.iter().chain(charted))).await;
+    let mut ids = keys_of(&sums, by.name, shown.iter().chain(charted));
+    ids.extend(cx.query.text("key").filter(|id| cx.data.key(id).is_some()));
+    let key_names = cx.key_names(ids).await;
     let rows = shown.iter().map(|sum| row(cx, &sums, by.name, sum, &key_names)).collect();
     if by.value.is_some() {
         for (series, sum) in charged_usd.iter_mut().zip(charted).filter(|(series, _)| series.name != charts::OTHERS) {
             series.name = row(cx, &sums, by.name, sum, &key_names).label(by.name).to_owned();
         }
     }
-    let [from, to] = [days.start, days.end - 1].map(|day| format::date(Period::Day(day).begins_ms()));
     let data = Usage {
         by: by.name,
         from,
@@ -120,7 +123,8 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
         title: "Usage".into(),
         controls: html! { (ui::tabs("Time range", &cx.here().without("from").without("to"), "days", &RANGES, preset)) (months(cx, &days)) },
         body: html! {
-            div.top { (ui::tabs("Group by", &cx.here(), "by", &groupings, by.name)) (dates(cx, &data)) }
+            div.top { (ui::tabs("Group by", &cx.here(), "by", &groupings, by.name)) (dates(cx, &data, &key_names)) }
+            @if by.name == "user" { p.notice.none { "These figures cover only the requests that name an end user." } }
             (tiles(&data, &sums.by_period))
             @if data.rows.is_empty() && first_kept.is_some() {
                 section.card { (ui::empty("The days of this time range are no longer kept", "The Statement has whole months.")) }
@@ -130,7 +134,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
             } @else {
                 @let title = chart_title(&periods);
                 (ui::card(title, "", html! { (charts::legend(&data.charged_usd)) (charts::stacked(title, &Axis::of(&data.periods_ms), &data.charged_usd, format::precise_dollars)) }))
-                section.card { (table(cx, &data, by)) (paging.links(&cx.here())) }
+                section.card { (table(cx, &data, by)) (paging.links(&cx.here())) (ui::own_credentials_note(data.total.cost + data.total.fee - data.total.charged)) }
             }
         },
         command: command(cx, &data),
@@ -154,7 +158,8 @@ fn row(cx: &Context<'_>, sums: &Sums, by: &str, (names, totals): &Sum, key_names
         "person" => (None, Some(person_name.to_owned())),
         _ => (None, None),
     };
-    Row { name: name.to_owned(), key_name, person_name, totals: *totals }
+    let name = if by == "tags" { name.replace(';', ",").trim_start_matches(',').to_owned() } else { name.to_owned() };
+    Row { name, key_name, person_name, totals: *totals }
 }
 
 impl Row {
@@ -222,11 +227,11 @@ fn chart_title(periods: &[Range<u32>]) -> &'static str {
     }
 }
 
-fn dates(cx: &Context<'_>, data: &Usage) -> Markup {
+fn dates(cx: &Context<'_>, data: &Usage, key_names: &BTreeMap<String, String>) -> Markup {
     let fields = html! {
         @for (name, label, value) in [("from", "From", &data.from), ("to", "To", &data.to)] { input type="date" name=(name) value=(value) aria-label=(label); }
         @for name in ["key", "region"] {
-            @if let Some(value) = cx.query.get(name) { input type="hidden" name=(name) value=(value); span.tag { (name) " " (value) } }
+            @if let Some(value) = cx.query.get(name) { input type="hidden" name=(name) value=(value); span.tag { (name) " " (key_names.get(value).map_or(value, String::as_str)) } }
         }
     };
     ui::filters(&cx.here(), &["from", "to", "key", "region"], fields)
@@ -259,6 +264,8 @@ fn within(cx: &Context<'_>, facet: Facet, name: &str) -> Option<Link> {
     match facet {
         _ if name.is_empty() || cx.scope.key.is_some() => None,
         Facet::Organisation if cx.scope.is_mesh() => Some(view.with("scope", format!("organisation:{name}")).with("by", "workspace")),
+        // A workspace that was deleted is no scope.
+        Facet::Workspace if cx.catalog().ok()?.organisation_of(name).is_none() => None,
         Facet::Workspace => Some(view.with("scope", format!("workspace:{name}")).with("by", "key")),
         Facet::Key | Facet::Region => Some(view.with(facet.as_str(), name).with("by", "model")),
         Facet::Model => Some(cx.link_to("/models", name)),

@@ -121,13 +121,14 @@ pub fn latency(millis: f64) -> String {
     if millis < 999.5 { format!("{millis:.0} ms") } else { format!("{:.1} s", millis / 1e3) }
 }
 
-/// `45 s`, `7 min`, `2 h 5 min`, `12 days`.
+/// `45 s`, `7 min`, `2 h 5 min`, `12 days`, rounded to the nearest.
 pub(crate) fn duration(seconds: u64) -> String {
-    match seconds {
-        0..60 => format!("{seconds} s"),
-        60..3_600 => format!("{} min", seconds / 60),
-        3_600..172_800 => format!("{} h {} min", seconds / 3_600, seconds % 3_600 / 60),
-        _ => format!("{} days", seconds / 86_400),
+    let minutes = seconds.saturating_add(30) / 60;
+    match minutes {
+        _ if seconds < 60 => format!("{seconds} s"),
+        0..60 => format!("{minutes} min"),
+        60..2_880 => format!("{} h {} min", minutes / 60, minutes % 60),
+        _ => format!("{} days", (minutes + 720) / 1_440),
     }
 }
 
@@ -182,6 +183,22 @@ pub fn coverage(list: &tidegate_admin::read::RequestList) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_duration_is_rounded_to_the_nearest() {
+        let table = [
+            (59, "59 s"),
+            (89, "1 min"),
+            (119, "2 min"),
+            (3_590, "1 h 0 min"),
+            (7_529, "2 h 5 min"),
+            (172_790, "2 days"),
+            (250_000, "3 days"),
+        ];
+        for (seconds, text) in table {
+            assert_eq!(duration(seconds), text);
+        }
+    }
 
     #[test]
     fn numbers_are_rounded_without_misleading() {

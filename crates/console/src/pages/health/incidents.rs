@@ -160,7 +160,10 @@ pub(super) fn card(cx: &Context<'_>, catalog: &Catalog, incidents: &[IncidentRow
             @for row in incidents {
                 @let incident = &row.incident;
                 tr {
-                    td { (format::time(incident.start_ms)) }
+                    td {
+                        a href=(cx.link("/health").with("month", format::utc(incident.start_ms, "%Y-%m"))) { (format::time(incident.start_ms)) }
+                        @if !row.ongoing { small { "to " (format::time(incident.end_ms)) } }
+                    }
                     @let names = providers(catalog, &row.provider, incident);
                     td { @if row.provider.is_empty() { (names) } @else { a href=(cx.link_to("/health", &row.provider)) { (names) } } }
                     (cx.mesh_cell(&row.region))

@@ -1,6 +1,9 @@
 //! The uptime report of a calendar month or of any days. It is made to be printed for a vendor.
 
+use std::collections::BTreeSet;
+
 use axum::response::Response;
+use http::StatusCode;
 use maud::{Markup, html};
 use tidegate_admin::Result;
 use tidegate_admin::read::{UptimeQuery, UptimeReport};
@@ -14,17 +17,17 @@ use crate::pages::statement::Month;
 use crate::ui::{self, format};
 
 /// Any of these parameters asks for the report.
-pub(super) const FIELDS: [&str; 4] = ["month", "from", "to", "target"];
+pub(super) const FIELDS: [&str; 5] = ["report", "month", "from", "to", "target"];
 
 pub(super) fn page(cx: &Context<'_>) -> Result<Response> {
     let [month, from, to, provider, region] = ["month", "from", "to", "provider", "region"].map(|name| cx.query.text(name));
     let query = UptimeQuery { month, from, to, provider, region, target: cx.query.number("target")? };
-    let report = cx.data.uptime_report(&query)?;
+    let catalog = cx.catalog()?;
+    let report = load(cx, &catalog, &query)?;
     if !cx.data.has_all_counts() {
         cx.lacks("Counts of requests are left out, because they include other teams.".to_owned());
     }
-    let catalog = cx.catalog()?;
-    cx.respond(&report, Some(as_csv), || Page {
+    cx.respond_as(&format!("uptime-{}-to-{}", report.from, report.to), &report, Some(as_csv), || Page {
         title: "Uptime report".into(),
         note: format!("{} to {} UTC{}", report.from, report.to, if report.complete { "" } else { ", so far" }),
         controls: html! {
@@ -42,16 +45,28 @@ pub(super) fn page(cx: &Context<'_>) -> Result<Response> {
     })
 }
 
+/// A configured provider without a record in these days has an empty report.
+fn load(cx: &Context<'_>, catalog: &Catalog, query: &UptimeQuery) -> Result<UptimeReport> {
+    let is_configured = || catalog.offers().any(|offer| query.provider.as_deref() == Some(offer.provider));
+    match cx.data.uptime_report(query) {
+        Err(error) if error.status == StatusCode::NOT_FOUND && is_configured() => {
+            let of_all = cx.data.uptime_report(&UptimeQuery { provider: None, ..query.clone() })?;
+            Ok(UptimeReport { rows: Vec::new(), network_incidents: Vec::new(), ..of_all })
+        }
+        other => other,
+    }
+}
+
 fn filters(cx: &Context<'_>, catalog: &Catalog, query: &UptimeQuery, report: &UptimeReport) -> Markup {
-    let mut providers: Vec<_> = report.rows.iter().map(|row| (&*row.provider, catalog.provider_name(&row.provider))).collect();
-    providers.dedup();
+    let slugs: BTreeSet<&str> = report.rows.iter().map(|row| &*row.provider).chain(query.provider.as_deref()).collect();
+    let providers = slugs.into_iter().map(|slug| (slug, catalog.provider_name(slug)));
     let fields = html! {
         (ui::field("From", html! { input type="date" name="from" value=(report.from); }))
         (ui::field("To", html! { input type="date" name="to" value=(report.to); }))
         (ui::field("Target, %", html! { input name="target" inputmode="decimal" size="6" value=(report.target); }))
         (ui::select("provider", "All providers", providers, query.provider.as_deref()))
     };
-    ui::filters(&cx.here(), &[&FIELDS[..], &["provider"]].concat(), fields)
+    ui::filters(&cx.here().with("report", "on"), &["month", "from", "to", "target", "provider"], fields)
 }
 
 fn providers(cx: &Context<'_>, catalog: &Catalog, report: &UptimeReport) -> Markup {
