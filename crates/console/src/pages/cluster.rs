@@ -65,9 +65,11 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     edges.extend(data.edges.edges.iter().map(|edge| (edge, false)));
     edges.sort_by_key(|(edge, is_lost)| (!is_lost && edge.rejected.is_none(), &edge.region));
     let paging = Paging::new(cx.query.number("page")?, 100, edges.len());
-    let regions = regions::all(&*cx.data.health()?, &cx.regions, &recent);
+    let health = cx.data.health()?;
+    let regions = regions::all(&health, &cx.regions, &recent);
     let members = &data.cluster.members;
-    let leader = members.iter().find(|member| member.leader).map_or("None", |member| &member.name);
+    // Without a quorum, Raft still names the last leader.
+    let leader = members.iter().find(|member| member.leader && member.responds != Some(false)).map_or("None", |member| &member.name);
     let voters = format::count(data.cluster.voters(), "voter");
     cx.respond(&data, None, || Page {
         title: "Cluster".into(),
@@ -75,6 +77,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
         body: html! {
             div.stack #live data-live {
                 @for problem in data.problems().iter().chain(&of_processes) { p.notice.warn { (ui::message(problem)) } }
+                (regions::drains(cx, &health))
                 div.tiles {
                     (ui::tile("Leader", leader, &format!("term {}", data.status.raft.term), &[]))
                     (ui::tile("Control nodes", members.len(), &voters, &[]))

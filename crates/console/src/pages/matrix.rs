@@ -126,6 +126,8 @@ pub(super) struct Cell {
     pub(super) affected: usize,
     pub(super) in_use: usize,
     pinned: bool,
+    /// The endpoints that an override has taken out.
+    drained: usize,
     /// The endpoints that lose traffic for their unusable responses.
     pub(super) demoted: usize,
     #[serde(skip)]
@@ -161,6 +163,7 @@ impl Cell {
             in_use,
             is_observed: present.is_observed,
             pinned: offers.iter().any(|offer| present.is_forced(*offer, region, Effect::Pin)),
+            drained: offers.iter().filter(|offer| present.is_taken_out(**offer, region)).count(),
             demoted: offers.iter().filter(|offer| present.is_demoted(**offer)).count(),
             endpoints: offers.len(),
             uptime: uptime::overall(&bars),
@@ -181,6 +184,8 @@ impl Cell {
         let is_partial = self.state < ProviderState::Up && self.affected < self.in_use;
         let label = if is_partial { format!("{} of {} {}", self.affected, self.in_use, label.to_lowercase()) } else { label.to_owned() };
         let label = if self.pinned { format!("{label}, pinned") } else { label };
+        let is_partly_drained = self.drained > 0 && self.drained < self.endpoints;
+        let label = if is_partly_drained { format!("{label}, {} drained", self.drained) } else { label };
         let marked = if class == "ok" { "warn" } else { class };
         match self.demoted {
             0 => ui::state(class, &label),

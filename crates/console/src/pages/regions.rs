@@ -7,12 +7,13 @@ use http::Method;
 use maud::{Markup, html};
 use tidegate_admin::api::TargetKind;
 use tidegate_admin::api::requests::{Action, NewOverride, OnlyReason};
-use tidegate_admin::read::{FailureList, Health, RegionProgress, RegionRow, RegionState};
+use tidegate_admin::read::{FailureList, Health, OverrideEntry, RegionProgress, RegionRow, RegionState};
 use tidegate_admin::{AdminError, Result, Role};
 
+use crate::access::Right;
 use crate::context::Context;
 use crate::params::query_string;
-use crate::ui;
+use crate::ui::{self, format};
 
 /// The regions that have edges or have lately lost them, by name. One is silent if none of them has just responded.
 pub(super) fn all(health: &Health, usage: &[RegionProgress], recent: &FailureList) -> Vec<RegionRow> {
@@ -75,18 +76,26 @@ pub(super) fn table(regions: &[RegionRow], recent: &FailureList) -> Markup {
     ui::table("Regions with edges", rows)
 }
 
-pub(super) fn drain_form(cx: &Context<'_>, regions: &[RegionRow]) -> Markup {
-    let is_drained = |row: &RegionRow| row.state == RegionState::Drained;
-    let field =
-        ui::field("Region", html! { select name="region" { @for row in regions { option selected[is_drained(row)] { (row.region) } } } });
-    let buttons = html! {
-        div.actions {
-            button.primary name="action" value="drain" { "Drain" }
-            @if regions.iter().any(is_drained) { button name="action" value="lift" { "End the drain" } }
+/// Who has drained each region and why, with the form that ends that.
+pub(super) fn drains(cx: &Context<'_>, health: &Health) -> Markup {
+    html! {
+        @for OverrideEntry { spec, .. } in health.overrides.iter().filter(|entry| entry.spec.kind == TargetKind::Region) {
+            div.notice.warn {
+                p.text { strong { "The region " (spec.target) " is drained" } small { (spec.reason) " · " (format::actor(&spec.actor)) } }
+                @if cx.may(Right::Operate) {
+                    @let fields = [("region", &*spec.target), ("action", "lift")];
+                    (ui::inline_form(&cx.link("/cluster/drain"), &fields, &format!("Reason to end the drain of {}", spec.target), html! { button { "End the drain" } }))
+                }
+            }
         }
-    };
+    }
+}
+
+pub(super) fn drain_form(cx: &Context<'_>, regions: &[RegionRow]) -> Markup {
+    let field = ui::field("Region", html! { select name="region" { @for row in regions { option { (row.region) } } } });
+    let button = html! { button.primary name="action" value="drain" { "Drain" } };
     let note = "It fails /health/region, so that your global load balancer sends clients elsewhere. It serves those that still come.";
-    ui::card("Drain a region", note, ui::change_form(&cx.link("/cluster/drain"), field, buttons))
+    ui::card("Drain a region", note, ui::change_form(&cx.link("/cluster/drain"), field, button))
 }
 
 pub(crate) async fn drain(cx: &Context<'_>) -> Result<Response> {

@@ -259,6 +259,8 @@ test("a drained provider sets no price, and its page follows a drain that is mad
   command("drain", "provider", "bargain");
   await page.getByText("bargain is drained").waitFor();
   assert.deepEqual([(await offer()).prompt_usd_per_million, (await offer()).drained], ["2000.5", false]);
+  await page.goto(url("/map"));
+  await page.getByText("has 1 drained endpoint").waitFor();
 });
 
 test("a cheaper alternative leads to a split and its report", async () => {

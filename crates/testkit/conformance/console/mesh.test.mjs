@@ -108,6 +108,16 @@ test("a broken provider turns red without a reload, and can be drained", async (
   assert.match(await sre.locator("main").innerText(), /Test sre/);
 });
 
+test("a drained region says who drained it, and Enter in its reason ends the drain", async () => {
+  await sre.goto(`${url}/cluster`);
+  await submit(sre.locator("form.change[action*=drain]"), "Drain");
+  const notice = sre.locator(".notice", { hasText: "is drained" });
+  assert.match(await notice.innerText(), /·\s+\S+/);
+  await notice.getByRole("textbox").fill("repaired");
+  await notice.getByRole("textbox").press("Enter");
+  await notice.waitFor({ state: "detached" });
+});
+
 test("a member creates a key, uses it in another region and finds the request, also a rejected one", async () => {
   await member.goto(`${url}/keys`);
   await member.getByLabel("Name", { exact: true }).fill(MARKUP);

@@ -4,7 +4,7 @@ use maud::{Markup, html};
 use serde::Serialize;
 use tidegate_admin::read::{FailingRequests, ProviderState, WaitingRequests, in_region};
 
-use super::mesh::{Condition, EdgeState, Mesh, Provider, Region};
+use super::mesh::{Condition, EdgeState, Mesh, Provider, Region, Route};
 use crate::ui::{self, format};
 
 #[derive(Debug, Serialize)]
@@ -28,7 +28,8 @@ pub(super) fn of(mesh: &Mesh, failing: &[FailingRequests], waiting: &WaitingRequ
     let of_regions = mesh.regions.iter().flat_map(of_region);
     let of_clients = failing.iter().take(MOST_FAILING).map(|one| fault("bad", format!("{} {}", one.sentence, one.extent())));
     let of_clients = of_clients.chain(waiting.sentence().map(|sentence| fault("warn", sentence)));
-    no_leader.into_iter().chain(of_regions).chain(cuts).chain(mesh.providers.iter().flat_map(of_provider)).chain(of_clients).collect()
+    let of_providers = mesh.providers.iter().flat_map(|provider| of_provider(provider).chain(drain_of(provider)));
+    no_leader.into_iter().chain(of_regions).chain(cuts).chain(of_providers).chain(of_clients).collect()
 }
 
 /// A leader that has lost its quorum still calls itself the leader.
@@ -49,7 +50,7 @@ fn of_region(region: &Region) -> Vec<Fault> {
             return vec![fault("bad", format!("No control node or edge of {name} responds. Its edges may still serve their clients."))];
         }
         Condition::Withdrawn => Some(fault("bad", format!("{name} asks the load balancer to send its clients to another region."))),
-        Condition::Drained => Some(fault("off", format!("An operator has drained {name}."))),
+        Condition::Drained => Some(fault("off", format!("The region {name} is drained."))),
         Condition::Silent => Some(fault("bad", format!("No edge responds{place}."))),
         Condition::Serving | Condition::Witness => None,
     };
@@ -74,11 +75,21 @@ fn of_provider(provider: &Provider) -> impl Iterator<Item = Fault> {
     states.into_iter().filter_map(|state| {
         let routes: Vec<_> = provider.routes.iter().filter(|route| route.state == state).collect();
         let class = routes.first()?.words().0;
-        let regions: Vec<&String> = routes.iter().map(|route| &route.region).collect();
-        let place = if let [only] = regions[..] { in_region(only) } else { format!(" in {}", format::list(&regions, 5)) };
+        let place = place_of(&routes);
         let part = if routes.iter().all(|route| route.affected < route.in_use) { "partly " } else { "" };
         Some(fault(class, format!("{} is {part}{}{place}.", provider.name, state.label())))
     })
+}
+
+fn drain_of(provider: &Provider) -> Option<Fault> {
+    let routes: Vec<_> = provider.routes.iter().filter(|route| route.drained > 0).collect();
+    let endpoints = format::count(routes.iter().map(|route| route.drained).max()?, "drained endpoint");
+    Some(fault("off", format!("{} has {endpoints}{}.", provider.name, place_of(&routes))))
+}
+
+fn place_of(routes: &[&Route]) -> String {
+    let regions: Vec<&String> = routes.iter().map(|route| &route.region).collect();
+    if let [only] = regions[..] { in_region(only) } else { format!(" in {}", format::list(&regions, 5)) }
 }
 
 pub(super) fn list(faults: &[Fault]) -> Markup {

@@ -88,6 +88,8 @@ pub(super) struct Route {
     /// The endpoints in that state, and those that are neither unknown nor drained.
     pub(super) affected: usize,
     pub(super) in_use: usize,
+    /// The endpoints that an override has taken out.
+    pub(super) drained: usize,
     /// Attempts that have ended in the last ten seconds.
     pub(super) per_second: f64,
     /// The median of the endpoints' medians.
@@ -194,11 +196,11 @@ impl Route {
             state,
             affected,
             in_use,
+            drained: offers.iter().filter(|offer| present.is_taken_out(**offer, region)).count(),
             per_second: attempts as f64 / FailureList::ATTEMPT_SECONDS as f64,
             first_token_p50_ms: matrix::median(rows.filter_map(|row| row.first_token_p50_ms)),
         };
-        let is_drained = offers.iter().all(|offer| present.is_taken_out(*offer, region));
-        (state.is_in_use() || is_drained || route.per_second > 0.0).then_some(route)
+        (state.is_in_use() || route.drained > 0 || route.per_second > 0.0).then_some(route)
     }
 
     pub(super) fn is_faulty(&self) -> bool {
