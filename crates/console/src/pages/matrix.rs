@@ -7,7 +7,7 @@ use maud::{Markup, html};
 use serde::Serialize;
 use tidegate_admin::OverrideView;
 use tidegate_admin::api::{Effect, TargetKind};
-use tidegate_admin::read::{FailureList, Health, HealthRow, ProviderState, UNNAMED_REGION, Unusable};
+use tidegate_admin::read::{FailureList, Health, HealthRow, ProviderState, RegionState, UNNAMED_REGION, Unusable};
 use tidegate_routing::ObservedState;
 
 use crate::catalog::{Catalog, Offer};
@@ -35,6 +35,8 @@ pub(super) struct Present<'a> {
     demoted: Vec<&'a str>,
     /// Whether any edge is there to observe providers.
     is_observed: bool,
+    /// The regions whose health does not arrive here. They may have traffic.
+    silent: Vec<&'a str>,
 }
 
 impl<'a> Present<'a> {
@@ -46,6 +48,7 @@ impl<'a> Present<'a> {
             unusable: HashMap::default(),
             demoted: health.table.quality.demotions().filter(|(_, tenant)| tenant.is_none()).map(|(endpoint, _)| endpoint).collect(),
             is_observed: true,
+            silent: health.table.regions.iter().filter(|row| row.state == RegionState::Silent).map(|row| &*row.region).collect(),
         }
     }
 
@@ -161,7 +164,7 @@ impl Cell {
             state,
             affected,
             in_use,
-            is_observed: present.is_observed,
+            is_observed: present.is_observed && !present.silent.contains(&region),
             pinned: offers.iter().any(|offer| present.is_forced(*offer, region, Effect::Pin)),
             drained: offers.iter().filter(|offer| present.is_taken_out(**offer, region)).count(),
             demoted: offers.iter().filter(|offer| present.is_demoted(**offer)).count(),

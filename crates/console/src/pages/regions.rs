@@ -44,7 +44,7 @@ fn words(state: RegionState) -> (&'static str, &'static str, &'static str) {
         RegionState::Serving => ("ok", "Serving", ""),
         RegionState::Withdrawn => ("bad", "Withdrawn", "It reaches no provider, and asks the load balancer to send clients elsewhere."),
         RegionState::Drained => ("off", "Drained", "An operator has asked the load balancer to send clients elsewhere."),
-        RegionState::Silent => ("bad", "Silent", "None of its edges responds."),
+        RegionState::Silent => ("warn", "Silent", "None of its edges is heard. They may still serve their clients."),
     }
 }
 

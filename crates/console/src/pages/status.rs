@@ -54,8 +54,10 @@ enum OverallStatus {
     ProviderDown,
     /// One is blocked, throttled or degraded.
     ProviderImpaired,
-    /// One is silent or withdrawn.
+    /// One is withdrawn, or has no edge left.
     RegionUnavailable,
+    /// One is silent while a node does not respond. It may be cut off, and serve all its clients.
+    RegionUnknown,
     RequestsFail,
     /// No edge responds.
     Unknown,
@@ -110,10 +112,12 @@ async fn load(visit: &Visit) -> Result<Response> {
     let mut incidents = incidents::newest(of(&day).into_iter().chain(earlier).collect());
     incidents.truncate(MOST_INCIDENTS);
     let states = regions::all(&health, &usage, &recent);
+    let has = |state: RegionState| states.iter().any(|row| row.state == state);
     let verdict = match providers.first().map(ProviderRow::urgency) {
         _ if recent.edges == 0 => OverallStatus::Unknown,
         _ if !failures::problems(&recent, &catalog, visit.now_ms).is_empty() => OverallStatus::RequestsFail,
-        _ if states.iter().any(|row| matches!(row.state, RegionState::Silent | RegionState::Withdrawn)) => OverallStatus::RegionUnavailable,
+        _ if has(RegionState::Withdrawn) || (has(RegionState::Silent) && recent.missing.is_empty()) => OverallStatus::RegionUnavailable,
+        _ if has(RegionState::Silent) => OverallStatus::RegionUnknown,
         Some(ProviderState::Down) => OverallStatus::ProviderDown,
         Some(ProviderState::Unreachable | ProviderState::Blocked | ProviderState::Throttled | ProviderState::Degraded) => {
             OverallStatus::ProviderImpaired
@@ -166,6 +170,7 @@ async fn load(visit: &Visit) -> Result<Response> {
         OverallStatus::ProviderDown => ("warn", "A provider is down. No requests are failing."),
         OverallStatus::ProviderImpaired => ("warn", "A provider does not work as it should. No requests are failing."),
         OverallStatus::RegionUnavailable => ("bad", "A region is unavailable. The others serve their requests."),
+        OverallStatus::RegionUnknown => ("warn", "The status of a region is unknown. No requests are failing in the others."),
         OverallStatus::RequestsFail => ("bad", "Some requests are failing."),
         OverallStatus::Unknown => ("bad", "The gateway does not report its status."),
     };
@@ -176,7 +181,7 @@ async fn load(visit: &Visit) -> Result<Response> {
         (ui::card("Uptime over 90 days", &matrix::legend(Span::QUARTER), html! { div.matrix { (ui::table(&matrix::title("provider", &regions), rows)) } }))
         (ui::card("Incidents of the last week", "", incident_table(visit, &catalog, &incidents)))
     };
-    Ok(visit.bare_page("Provider status", body).into_response())
+    Ok(visit.bare_page("Provider status", html! { div.stack #live data-live { (body) } }).into_response())
 }
 
 fn incident_table(visit: &Visit, catalog: &Catalog, all: &[IncidentRow]) -> Markup {

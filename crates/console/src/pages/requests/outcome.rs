@@ -15,6 +15,7 @@ pub(super) fn label(request: &RequestSummary) -> Markup {
         "cut" => ui::state("bad", "Cut off"),
         // The client's error type does not tell these apart from a provider's outage.
         _ if request.cause == Some(FailureCause::Credential) => ui::state("bad", "Failed: credential rejected"),
+        _ if request.cause == Some(FailureCause::Unreachable) => ui::state("bad", "Failed: no connection to providers"),
         "rejected" if request.cause.is_some() => {
             ui::state("bad", &format!("Failed: {}", request.cause.map_or("", failures::label).to_lowercase()))
         }
