@@ -142,4 +142,10 @@ pub struct AuditLineChange {
     pub before: String,
     /// The digest of the resource after the change, in hex.
     pub after: String,
+    /// For an edit of an API key: the earlier values of the settings that differ. It is a JSON object in a string, as the hash covers it.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub old_values: String,
+    /// Their new values.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub new_values: String,
 }

@@ -269,6 +269,8 @@ fn audit_line(entry: &AuditEntry) -> AuditLine {
         id: change.id.unwrap_or_default().into(),
         before: HEXLOWER.encode(&change.before),
         after: HEXLOWER.encode(&change.after),
+        old_values: change.old_values,
+        new_values: change.new_values,
     });
     AuditLine {
         index,
@@ -289,8 +291,8 @@ fn audit_line(entry: &AuditEntry) -> AuditLine {
 pub fn audit_entry(line: &AuditLine) -> Option<AuditEntry> {
     let AuditLine { index, time_ms, actor, reason, action, request_id, changes, more, previous, hash } = line.clone();
     let unhex = |text: &str| HEXLOWER_PERMISSIVE.decode(text.as_bytes()).ok().map(bytes::Bytes::from);
-    let changes = changes.into_iter().map(|AuditLineChange { id: IdView { kind, name }, before, after }| {
-        Some(AuditChange { id: Some(ResourceId { kind, name }), before: unhex(&before)?, after: unhex(&after)? })
+    let changes = changes.into_iter().map(|AuditLineChange { id: IdView { kind, name }, before, after, old_values, new_values }| {
+        Some(AuditChange { id: Some(ResourceId { kind, name }), before: unhex(&before)?, after: unhex(&after)?, old_values, new_values })
     });
     let changes = changes.collect::<Option<_>>()?;
     let previous = unhex(&previous)?;

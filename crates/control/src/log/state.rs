@@ -18,6 +18,7 @@ mod grants;
 mod history;
 mod id;
 mod issuers;
+mod key_values;
 mod keys;
 mod managers;
 mod overrides;

@@ -4906,6 +4906,11 @@ pub struct AuditChange {
     pub before: ::prost::bytes::Bytes,
     #[prost(bytes = "bytes", tag = "3")]
     pub after: ::prost::bytes::Bytes,
+    /// For an edit of an API key, which is in no revision: the settings that differ, as JSON objects. They never have a secret or a person.
+    #[prost(string, tag = "4")]
+    pub old_values: ::prost::alloc::string::String,
+    #[prost(string, tag = "5")]
+    pub new_values: ::prost::alloc::string::String,
 }
 /// One revision of what operators declare, with enough to undo it.
 #[derive(Clone, PartialEq, ::prost::Message)]

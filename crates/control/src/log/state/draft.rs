@@ -12,7 +12,7 @@ use tidegate_proto::{FeatureLevel, Kind};
 use super::changes::{Changed, Digests};
 use super::managers::to_wire;
 use super::resources::{Reach, body_of};
-use super::{Id, ManagerChanges, State};
+use super::{Id, ManagerChanges, State, key_values};
 
 /// Changes that one line of the audit log lists.
 const AUDIT_CHANGES: usize = 200;
@@ -192,10 +192,11 @@ impl<'a> Draft<'a> {
         if is_audited {
             let unchanged = only_managers.iter().map(|id| (id, state.newest().get(id), state.newest().get(id)));
             let all = changes.iter().map(|(id, before, after)| (id, before.as_ref(), after.as_ref())).chain(unchanged);
-            let listed = all.take(AUDIT_CHANGES).map(|(id, before, after)| AuditChange {
-                id: Some(id.into()),
-                before: digest(before),
-                after: digest(after),
+            let listed = all.take(AUDIT_CHANGES).map(|(id, before, after)| {
+                let has_values = state.feature_level >= FeatureLevel::V8 && id.kind() == Some(Kind::Key);
+                let values = before.zip(after).filter(|_| has_values).and_then(|(before, after)| key_values::of_edit(before, after));
+                let (old_values, new_values) = values.unwrap_or_default();
+                AuditChange { id: Some(id.into()), before: digest(before), after: digest(after), old_values, new_values }
             });
             let listed = listed.collect();
             state.audit.push(AuditEntry {

@@ -1,6 +1,7 @@
 //! Tests API keys and provider credentials.
 
 use prost::Message as _;
+use tidegate_proto::FeatureLevel;
 use tidegate_proto::v1::{EditKey, PutCredential, RewrapCredentials, RewrappedKey, RotateKey, SealedCredential};
 
 use super::*;
@@ -114,4 +115,25 @@ fn a_credential_counts_up_and_leaves_with_its_provider() {
     assert_eq!(cluster.state.newest().of_kind(Kind::Credential).count(), 1, "edges outside of the rollout still need it");
     cluster.advance(RolloutStage::Waiting, RolloutStage::Done, &[]);
     assert_eq!(cluster.state.newest().of_kind(Kind::Credential).count(), 0);
+}
+
+#[test]
+fn the_audit_log_has_the_settings_that_an_edit_of_a_key_has_changed() {
+    let long = format!(r#"{{"allowed_models":["{}"]}}"#, "x".repeat(3_000));
+    let policy = |text: &str| EditKey { policy: Some(Bytes::copy_from_slice(text.as_bytes())), ..EditKey::default() };
+    let table = [
+        (FeatureLevel::V8, EditKey { disabled: Some(true), ..EditKey::default() }, r#"{"disabled":false}"#, r#"{"disabled":true}"#),
+        (FeatureLevel::V8, policy(r#"{"allowed_models":["a/b"]}"#), "{}", r#"{"allowed_models":["a/b"]}"#),
+        (FeatureLevel::V8, policy(&long), "{}", r#"{"allowed_models":"(too long for the audit log)"}"#),
+        // A node of 0.6.0 would compute another hash.
+        (FeatureLevel::V7, EditKey { disabled: Some(true), ..EditKey::default() }, "", ""),
+    ];
+    for (level, edit, old, new) in table {
+        let mut cluster = Cluster::default();
+        cluster.state.feature_level = level;
+        cluster.done(&command(command::Body::CreateKey(CreateKey { key: Some(key("k1")), expected_revision: None })));
+        cluster.done(&command(command::Body::EditKey(EditKey { public_id: "k1".into(), ..edit })));
+        let change = &cluster.state.audit().entries().next_back().unwrap().changes[0];
+        assert_eq!((&*change.old_values, &*change.new_values), (old, new));
+    }
 }
