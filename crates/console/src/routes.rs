@@ -20,6 +20,7 @@ use crate::pages::{
     policies, rankings, regions, requests, settings, setup, sign_in, statement, status, teams, usage,
 };
 use crate::params::{Link, Params};
+use crate::session::{self, Purpose};
 use crate::submissions::SubmissionId;
 use crate::ui::assets;
 
@@ -122,6 +123,7 @@ pub(crate) const ROUTES: &[Route] = routes! {
     POST "/rollouts/{revision}/revert" Operate => cluster::revert;
     GET "/changes" ReadMesh => changes::page;
     GET "/changes/{revision}" ReadMesh => changes::revision;
+    POST "/changes/{revision}/take-back" Operate => changes::take_back::submit;
 };
 
 pub(crate) fn router(app: &Arc<App>) -> Router {
@@ -188,7 +190,8 @@ async fn signed_in(visit: &Visit, is_change: bool, right: Right, handler: Privat
         return Ok(visit.redirect(&visit.plain_link("/sign-in").with("next", next)));
     };
     visit.admit(&viewer).inspect_err(|error| visit.note_denial(&viewer.actor, error))?;
-    let Some(id) = SubmissionId::of(visit) else {
+    let cookie = session::cookie(&visit.headers, &session::cookie_name(&visit.app.config.url, Purpose::Session));
+    let Some(id) = cookie.and_then(|cookie| SubmissionId::of(cookie, &visit.path, &visit.query, &visit.form)) else {
         return handle(visit, viewer, right, handler).await;
     };
     let owned = visit.clone();

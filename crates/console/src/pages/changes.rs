@@ -1,5 +1,7 @@
 //! Revisions of the configuration, and the audit log.
 
+pub(crate) mod take_back;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use axum::response::Response;
@@ -7,11 +9,12 @@ use maud::{Markup, html};
 use serde::Serialize;
 use serde_json::Value;
 use tidegate_admin::Result;
-use tidegate_admin::api::{AuditLine, AuditLog, IdView, Received, RevisionDetails, RevisionList, RevisionSummary};
+use tidegate_admin::api::{AuditLine, AuditLineChange, AuditLog, IdView, Received, RevisionDetails, RevisionList, RevisionSummary};
 use tidegate_identity::PersonId;
 use tidegate_ledger::UnixMillis;
 
 use super::diff;
+use crate::access::Right;
 use crate::context::{Context, Format, Page};
 use crate::csv;
 use crate::params::{Link, encode};
@@ -60,7 +63,9 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let found: Vec<_> = all.iter().filter(is_found).take(size).cloned().collect();
     let last = if found.len() == size { found.last() } else { all.last().filter(|_| all.len() == read) };
     let older = last.map(|last| cx.here().with("cursor", last.index));
-    let RevisionList { revisions, .. } = cx.read(Link::new("/history".to_owned()).with("limit", 10)).await?;
+    let RevisionList { mut revisions, .. } = cx.read(Link::new("/history".to_owned()).with("limit", READ_AT_ONCE)).await?;
+    let in_history: BTreeSet<u64> = revisions.iter().map(|revision| revision.head.revision).collect();
+    revisions.truncate(10);
     let data = Changes { revisions, audit: AuditLog { archived, entries: found } };
     let entries = &data.audit.entries;
     let archived = Some(archived).filter(|count| *count > 0);
@@ -75,7 +80,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
             (ui::card("Configuration", "The last 10 revisions. Open one to see its diff.", revision_table(cx, &data.revisions)))
             (ui::card("Audit log", &note, html! {
                 (ui::filters(&cx.here(), &["q"], html! { input type="search" name="q" value=[cx.query.get("q")] placeholder="Person, action or name   /" aria-label="Search the audit log"; }))
-                @if entries.is_empty() { (ui::empty("No entries found", "Clear the search, or look at older entries.")) } @else { (audit_table(entries, &names)) }
+                @if entries.is_empty() { (ui::empty("No entries found", "Clear the search, or look at older entries.")) } @else { (audit_table(cx, entries, &names, &in_history)) }
                 @if let Some(older) = older { p.pager { a.button href=(older) { "Older" } } }
             }))
         },
@@ -95,6 +100,7 @@ pub(crate) async fn revision(cx: &Context<'_>) -> Result<Response> {
             section.card { dl.facts { dt { "Time" } dd { (format::time(head.time_ms)) } dt { "By" } dd title=(head.actor) { (format::actor(&head.actor)) } dt { "Reason" } dd { (head.reason) } } }
             (diff::cards(paging.of(changes)))
             (paging.links(&cx.here()))
+            @if cx.may(Right::Operate) && !changes.is_empty() { (take_back::form(cx, head.revision)) }
         },
         command: "tidegate history".into(),
         ..Page::default()
@@ -123,7 +129,15 @@ fn revision_table(cx: &Context<'_>, revisions: &[RevisionSummary]) -> Markup {
     }
 }
 
-fn audit_table(entries: &[Received<AuditLine>], names: &BTreeMap<String, String>) -> Markup {
+/// `in_history` has the numbers of the revisions that can be opened.
+fn audit_table(cx: &Context<'_>, entries: &[Received<AuditLine>], names: &BTreeMap<String, String>, in_history: &BTreeSet<u64>) -> Markup {
+    let link = |entry: &AuditLine| {
+        if in_history.contains(&entry.index) {
+            return Some(cx.link_to("/changes", &entry.index.to_string()));
+        }
+        let id = &main_change(entry)?.id;
+        (id.kind == "key" && cx.data.key(&id.name).is_some()).then(|| cx.link_to("/keys", &id.name))
+    };
     let rows = html! {
         (ui::head(&["Time", "By", "Action", "Changed", "Reason"]))
         tbody.dense {
@@ -132,7 +146,10 @@ fn audit_table(entries: &[Received<AuditLine>], names: &BTreeMap<String, String>
                     td { (format::time(entry.time_ms)) }
                     (actor(&entry.actor))
                     td.wrap title=(entry.action) { (action(entry)) }
-                    td.wrap { (changed_by(entry, names)) }
+                    td.wrap {
+                        @if let Some(link) = link(entry) { a href=(link) { (changed_by(entry, names)) } } @else { (changed_by(entry, names)) }
+                        @if let Some(change) = main_change(entry) { (values(change)) }
+                    }
                     td.wrap.muted { (entry.reason) }
                 }
             }
@@ -194,7 +211,25 @@ fn resource(id: &IdView, names: &BTreeMap<String, String>) -> String {
 }
 
 pub(super) fn changed_by(entry: &AuditLine, names: &BTreeMap<String, String>) -> String {
-    changed(entry.changes.first().map(|change| &change.id), entry.change_count(), names)
+    changed(main_change(entry).map(|change| &change.id), entry.change_count(), names)
+}
+
+/// A new personal key also changes its person, and disabling a person also changes their keys.
+fn main_change(entry: &AuditLine) -> Option<&AuditLineChange> {
+    let named = entry.changes.iter().find(|change| entry.action.contains(&change.id.kind));
+    named.or(entry.changes.first())
+}
+
+/// What an edit of a key has changed.
+fn values(change: &AuditLineChange) -> Markup {
+    let [before, after] = [&change.old_values, &change.new_values].map(|text| {
+        let mut settings: Value = serde_json::from_str(text).unwrap_or_default();
+        if let Some(seconds) = settings["expires_at"].as_u64() {
+            settings["expires_at"] = format::utc(seconds.saturating_mul(1_000), "%Y-%m-%d %H:%M").into();
+        }
+        settings
+    });
+    diff::lines(&before, &after)
 }
 
 fn changed(first: Option<&IdView>, count: usize, names: &BTreeMap<String, String>) -> String {

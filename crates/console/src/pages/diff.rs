@@ -12,19 +12,37 @@ pub(super) fn cards(changes: &[ChangeView]) -> Markup {
     html! { @for change in changes { (card(change)) } }
 }
 
-fn card(ChangeView { action, id: IdView { kind, name }, before, after }: &ChangeView) -> Markup {
+/// The same in a few lines, for the cell of a table.
+pub(super) fn lines(before: &Value, after: &Value) -> Markup {
+    let shown = |value: Option<String>| value.filter(|text| !text.is_empty()).unwrap_or_else(|| format::DASH.to_owned());
+    html! { @for Difference { path, before, after } in differences(before, after) { small { (path) ": " (shown(before)) " → " (shown(after)) } } }
+}
+
+/// One setting. A side that lacks it is `None`.
+struct Difference {
+    path: String,
+    before: Option<String>,
+    after: Option<String>,
+}
+
+fn differences(before: &Value, after: &Value) -> Vec<Difference> {
     let [before, after] = [before, after].map(|spec| {
         let mut settings = BTreeMap::new();
         flatten(String::new(), spec, &mut settings);
         settings
     });
     let paths: BTreeSet<&String> = before.keys().chain(after.keys()).filter(|path| before.get(*path) != after.get(*path)).collect();
+    let difference = |path: &String| Difference { path: path.clone(), before: before.get(path).cloned(), after: after.get(path).cloned() };
+    paths.into_iter().map(difference).collect()
+}
 
+fn card(ChangeView { action, id: IdView { kind, name }, before, after }: &ChangeView) -> Markup {
+    let paths = differences(before, after);
     let rows = html! {
         (ui::head(&["Setting", "Before", "After"]))
         tbody.dense {
-            @for path in paths.iter().take(MOST_SETTINGS) {
-                tr { td { (path) } td { @if let Some(value) = before.get(*path) { del { (value) } } } td { @if let Some(value) = after.get(*path) { ins { (value) } } } }
+            @for Difference { path, before, after } in paths.iter().take(MOST_SETTINGS) {
+                tr { td { (path) } td { @if let Some(value) = before { del { (value) } } } td { @if let Some(value) = after { ins { (value) } } } }
             }
         }
     };

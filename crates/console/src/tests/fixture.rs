@@ -240,6 +240,9 @@ fn admin(changes: Arc<Mutex<Vec<(String, Value)>>>) -> InProcess {
         if moves_secret && body["reason"] == "" {
             return Ok(Json(json!({ "needs": [{ "role": "secret-admin", "kind": "provider", "name": "a", "reason": "it would move" }] })));
         }
+        if body["dry_run"] == true {
+            return Ok(Json(json!({ "changes": [{ "kind": "class", "name": "c", "before": { "models": ["x/m"] } }] })));
+        }
         if body["reason"] == "no leader" {
             return Err(AdminError::unavailable("no_leader", "there is no leader"));
         }
@@ -269,6 +272,7 @@ fn admin(changes: Arc<Mutex<Vec<(String, Value)>>>) -> InProcess {
         .put("/overrides", change, operator)
         .delete("/overrides", change, operator)
         .post("/rollouts/{n}/revert", change, operator)
+        .post("/rollback", change, operator)
         .post("/keys", change, keys)
         .patch("/keys/{id}", change, keys)
         .post("/keys/{id}/{action}", change, keys);

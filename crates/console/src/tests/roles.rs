@@ -134,6 +134,7 @@ const TABLE: &[(&str, &str, Option<&str>, &str)] = &[
     ("/rollouts/{revision}/revert", "/rollouts/1/revert", Some(""), "o"),
     ("/changes", "/changes", None, "voks"),
     ("/changes/{revision}", "/changes/1", None, "voks"),
+    ("/changes/{revision}/take-back", "/changes/1/take-back", Some(""), "o"),
 ];
 
 #[test]

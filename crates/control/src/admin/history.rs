@@ -1,6 +1,6 @@
 //! Admin routes for history: revisions, prices, the audit log and rollbacks.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use data_encoding::{HEXLOWER, HEXLOWER_PERMISSIVE};
@@ -77,18 +77,19 @@ pub(super) struct RevisionPath {
 
 pub(super) async fn revision(admin: Admin, Path(path): Path<RevisionPath>, consistency: Consistency) -> Result<Json<RevisionDetails>> {
     let state = admin.read(consistency).await?;
-    let Some(revision) = state.history().get(path.revision) else {
-        let number = path.revision;
-        let floor = state.history().floor();
-        return Err(AdminError::not_found(format!(
-            "revision {number} changed nothing that is declared, or is older than revision {floor}"
-        )));
-    };
+    let revision = find(&state, path.revision)?;
     let changes = revision.changes.iter().map(|RevisionChange { id, before, after }| {
         let [before, after] = [before, after].map(|resource| resource.as_ref().map(|resource| &resource.body));
         change_view(&Id::from(&id.clone().unwrap_or_default()), before, after)
     });
     Ok(Json(RevisionDetails { head: head(revision), changes: changes.collect() }))
+}
+
+fn find(state: &State, number: u64) -> Result<&Revision> {
+    let floor = state.history().floor();
+    let unknown =
+        || AdminError::not_found(format!("revision {number} changed nothing that is declared, or is older than revision {floor}"));
+    state.history().get(number).map(|revision| &**revision).ok_or_else(unknown)
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -183,6 +184,9 @@ async fn try_rollback(admin: &Admin, context: &WriteContext, request: &RollbackR
         let message = format!("history reaches back to revision {} only", state.history().floor());
         return Err(AdminError::new(StatusCode::UNPROCESSABLE_ENTITY, "too_old", message));
     };
+    let only = request.only.map(|number| changed_by(&state, number)).transpose()?;
+    let is_restored = |id: &Id| only.as_ref().is_none_or(|ids| ids.contains(id));
+    wanted.retain(|id, _| is_restored(id));
     wanted.retain(|id, body| state.newest().get(id).map(|resource| &resource.body) != body.as_ref());
     let stay = state.keep_used_owners(&mut wanted, |_| false);
     let missing = missing_secrets(&state, &wanted);
@@ -190,7 +194,7 @@ async fn try_rollback(admin: &Admin, context: &WriteContext, request: &RollbackR
         return Err(AdminError::invalid(missing));
     }
     let mut managers = state.history().managers_at(request.to);
-    managers.retain(|id, _| !stay.contains_key(id));
+    managers.retain(|id, _| is_restored(id) && !stay.contains_key(id));
     let keeps_credits = state.keep_credits(&mut wanted, &mut managers);
     let keeps_decisions = state.keep_issuer_decisions(&mut wanted, &mut managers);
     let mut plan = plan_view(&state, &wanted, &managers, &stay, request.dry_run);
@@ -221,7 +225,7 @@ async fn try_rollback(admin: &Admin, context: &WriteContext, request: &RollbackR
         expect_revision(&state, request.expected_revision)?;
     }
     let expected_revision = request.expected_revision.or(Some(state.revision()));
-    let rollback = match stay.is_empty() && !keeps_credits && !keeps_decisions && !completed && bindings.is_empty() {
+    let rollback = match only.is_none() && stay.is_empty() && !keeps_credits && !keeps_decisions && !completed && bindings.is_empty() {
         true => command::Body::Rollback(Rollback { to: request.to, expected_revision, staged: request.staged }),
         // A `Rollback` undoes exactly what has changed since. Here something is left out or added, so the changes are named.
         false => command::Body::Change(Change {
@@ -233,6 +237,10 @@ async fn try_rollback(admin: &Admin, context: &WriteContext, request: &RollbackR
     };
     let applied = admin.write(context, rollback).await?;
     Ok(Json(RollbackResponse { plan, rejecting_edges, written: Some((&applied).into()) }))
+}
+
+fn changed_by(state: &State, revision: u64) -> Result<BTreeSet<Id>> {
+    Ok(find(state, revision)?.changes.iter().filter_map(|change| change.id.as_ref()).map(Id::from).collect())
 }
 
 /// Secrets that were removed with their providers. History does not keep secrets, and edges would reject a provider without one.

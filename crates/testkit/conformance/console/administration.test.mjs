@@ -208,12 +208,12 @@ test("a key is renamed, restricted, disabled and enabled", async () => {
   assert.equal(await page.locator("h1").innerText(), "renamed");
   await edit(/^Name$/, "first");
 
-  await edit("Models, separated", "tidal/harbr");
+  await edit("Allowed models", "tidal/harbr");
   assert.match(await page.getByRole("alert").innerText(), /tidal\/harbr/);
-  assert.equal(await page.getByLabel("Models, separated").inputValue(), "tidal/harbr");
-  await edit("Models, separated", "tidal/harbor");
+  assert.equal(await page.getByLabel("Allowed models").inputValue(), "tidal/harbr");
+  await edit("Allowed models", "tidal/harbor");
   assert.deepEqual((await json(page, page.url())).policy.allowed_models, ["tidal/harbor"]);
-  await edit("Models, separated", "");
+  await edit("Allowed models", "");
 
   await click("Disable…");
   await page.getByLabel("Reason").fill("a test");
@@ -222,6 +222,8 @@ test("a key is renamed, restricted, disabled and enabled", async () => {
   await page.locator("form[action$=enable]").getByLabel("Reason").fill("a test");
   await click("Enable");
   await becomes(200);
+  await page.goto(url("/changes?q=first"));
+  assert.match(await page.locator("main").innerText(), /disabled: true → false.*name: first → renamed/s);
 });
 
 test("a form whose first response is lost still shows the new secret, and makes one key", async () => {
@@ -261,6 +263,28 @@ test("a drained provider sets no price, and its page follows a drain that is mad
   assert.deepEqual([(await offer()).prompt_usd_per_million, (await offer()).drained], ["2000.5", false]);
   await page.goto(url("/map"));
   await page.getByText("has 1 drained endpoint").waitFor();
+});
+
+test("one revision is taken back, and a later one stays", async () => {
+  const classes = async () => (await json(page, url("/settings/classes"))).map(({ name }) => name);
+  await create("classes", { name: "wrong", "spec.models": "tidal/harbor" });
+  await create("classes", { name: "later", "spec.models": "tidal/harbor" });
+  const takeBack = async (name) => {
+    await page.goto(url(`/changes?q=${name}`));
+    await page.getByRole("region", { name: "Audit entries" }).getByRole("link", { name }).last().click();
+    await click("Review taking it back");
+  };
+  await takeBack("class wrong");
+  assert.match(await page.locator("main").innerText(), /delete class wrong/);
+  await assertAccessible(page);
+  await page.getByLabel("Reason").fill("a test");
+  await click("Take it back");
+  assert.deepEqual(await classes(), ["later"]);
+  await takeBack("class wrong");
+  assert.match(await page.locator("main").innerText(), /Nothing can be taken back/);
+  await page.goto(url("/settings/classes/edit?name=later"));
+  await click("Delete…");
+  await confirm();
 });
 
 test("a cheaper alternative leads to a split and its report", async () => {

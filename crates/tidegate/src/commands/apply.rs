@@ -298,7 +298,14 @@ pub(super) fn rollback(args: &RollbackArgs, output: &mut Output) -> anyhow::Resu
     let reason = args.reason.or(format!("tidegate rollback --to {}", args.to));
     let send = |planned_on: Option<u64>| {
         let dry_run = planned_on.is_none();
-        let body = RollbackRequest { to: args.to, staged: args.staged, dry_run, expected_revision: planned_on, reason: reason.clone() };
+        let body = RollbackRequest {
+            to: args.to,
+            only: None,
+            staged: args.staged,
+            dry_run,
+            expected_revision: planned_on,
+            reason: reason.clone(),
+        };
         client.send_json::<ChangeResponse>(Method::POST, "/rollback", &body)
     };
     let plan = send(None)?;

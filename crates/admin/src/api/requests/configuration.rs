@@ -11,6 +11,8 @@ use serde_json::Value;
 #[serde(deny_unknown_fields)]
 pub struct RollbackRequest {
     pub to: u64,
+    /// Restores only the resources that this revision has changed. To take one revision back, set `to` to its number minus 1.
+    pub only: Option<u64>,
     pub expected_revision: Option<u64>,
     /// Goes through the stages of a rollout instead of reaching every edge at once.
     #[serde(default)]

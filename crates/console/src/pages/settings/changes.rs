@@ -103,11 +103,9 @@ impl Plan {
         let (method, path, body) = self.request(section);
         let request = Request::builder().method(method).uri(format!("{PREFIX}{path}&dry_run=true"));
         let result: ChangeResponse = cx.call_with(&cx.rights.admin_roles(), request, body.to_string().into()).await?;
-        let moves_secret =
-            |need: &&NeededRole| need.role == Role::SecretAdmin.as_str() && need.id.kind != "credential" && need.id.kind != "role_binding";
         // A secret that equals the stored one does not count as new there, but whoever has typed it knows it.
         let is_typed = |need: &NeededRole| self.secrets.keys().any(|name| need.reason.starts_with(&format!("the credential `{name}` ")));
-        match result.plan.needs.iter().filter(moves_secret).find(|need| !is_typed(need)) {
+        match result.plan.needs.iter().find(|need| moves_secret(need) && !is_typed(need)) {
             Some(need) => Err(forbidden(format!(
                 "The console does not do this: {}. Enter the secret again with this change, or use `tidegate apply`.",
                 need.reason
@@ -188,13 +186,18 @@ fn review(cx: &Context<'_>, section: &Section, plan: &Plan, result: &ChangeRespo
     Page { title: "Review the change".into(), body, ..Page::default() }
 }
 
+/// Whether a stored secret would go to a new destination.
+pub(in crate::pages) fn moves_secret(need: &NeededRole) -> bool {
+    need.role == Role::SecretAdmin.as_str() && need.id.kind != "credential" && need.id.kind != "role_binding"
+}
+
 /// Whether it deletes a provider that has a stored secret. The history keeps no secrets.
-fn loses_secret(change: &ChangeView) -> bool {
+pub(in crate::pages) fn loses_secret(change: &ChangeView) -> bool {
     change.after.is_null() && items(&change.before["credentials"]).iter().any(|credential| credential["secret"] == "sealed")
 }
 
 /// What comes and goes with the resource, such as the models of a provider.
-fn further(changes: &[&ChangeView]) -> Markup {
+pub(in crate::pages) fn further(changes: &[&ChangeView]) -> Markup {
     let mut names = BTreeMap::<(&str, &str), Vec<&str>>::new();
     changes.iter().for_each(|change| names.entry((change.action.as_str(), &change.id.kind)).or_default().push(&change.id.name));
     let body = html! {
