@@ -10,7 +10,7 @@ use tidegate_ledger::{Facet, Row};
 
 use super::Reader;
 use crate::access::{Right, Scope};
-use crate::catalog::{Budgets, Catalog};
+use crate::catalog::{Budgets, Catalog, IssuerInfo};
 use crate::data::{Groups, Slice};
 use crate::source::{KeyAccess, KeyInfo};
 
@@ -116,6 +116,12 @@ impl Reader<'_> {
 
     pub(crate) fn key_access(&self, id: &str) -> Option<KeyAccess> {
         self.key(id).and_then(|_| self.data.source.key_access(id))
+    }
+
+    /// What the tokens of the mapping at this position may use.
+    pub(crate) fn mapping_access(&self, catalog: &Catalog, issuer: &IssuerInfo, position: usize) -> Option<KeyAccess> {
+        let team = catalog.scope_of(issuer.mappings.get(position)?);
+        self.data.source.person_access(team.organisation.as_deref(), team.workspace.as_deref(), Some((&issuer.name, position)))
     }
 
     /// What the viewer may use, if they see only what is their own: the holder of a key or token, or a member.

@@ -78,6 +78,8 @@ pub(crate) const KEYS: [[&str; 4]; 4] = [
 ];
 /// Every count of the whole gateway's requests.
 const COUNT: u64 = 7_654_321;
+/// Beside the provider of this name, there is an idle one at half the price.
+pub(crate) const DEAR: &str = "dear";
 /// The name of every request's app.
 pub(crate) const MARKUP: &str = "=<img src=x onerror=alert(1)>";
 
@@ -132,12 +134,12 @@ impl Fixture {
         let workspace = Some("search".into());
         let member = crate::Binding { role: crate::Role::Member, groups, subjects, organisation: None, workspace };
         let changes = Arc::default();
+        let mut endpoints = vec![(EndpointSpec::new("e", provider, "x/m"), 100)];
+        if provider == DEAR {
+            endpoints.push((EndpointSpec::new("idle", "cheap", "x/m"), 50));
+        }
         Self {
-            catalog: Arc::new(
-                catalog_of(vec![(EndpointSpec::new("e", provider, "x/m"), 100)], teams)
-                    .with_role_bindings(vec![member])
-                    .with_issuers(vec![issuer]),
-            ),
+            catalog: Arc::new(catalog_of(endpoints, teams).with_role_bindings(vec![member]).with_issuers(vec![issuer])),
             admin: admin(Arc::clone(&changes)),
             changes,
             records: Mutex::default(),
@@ -520,6 +522,10 @@ impl Source for Fixture {
     }
 
     fn key_access(&self, _: &str) -> Option<crate::KeyAccess> {
+        Some(crate::KeyAccess { preferences: Arc::default(), allows: Box::new(|_, _| true) })
+    }
+
+    fn person_access(&self, _: Option<&str>, _: Option<&str>, _: Option<(&str, usize)>) -> Option<crate::KeyAccess> {
         Some(crate::KeyAccess { preferences: Arc::default(), allows: Box::new(|_, _| true) })
     }
 

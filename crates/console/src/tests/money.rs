@@ -1,6 +1,9 @@
 //! What the pages about money say beside their figures.
 
+use std::sync::atomic::Ordering;
+
 use super::Harness;
+use super::fixture::DEAR;
 
 #[tokio::test]
 async fn no_choice_of_a_statements_form_ends_on_an_error_page() {
@@ -45,4 +48,15 @@ async fn a_file_has_its_period_in_its_name() {
     let file = console.get(&console.cookie_of("viewer"), "/usage?days=1&format=csv").await;
     let name = file.headers["content-disposition"].to_str().unwrap();
     assert!(name.contains(&format!("tidegate-usage-{today}-to-{today}")), "{name}");
+}
+
+#[tokio::test]
+async fn an_idle_cheaper_provider_is_a_saving_for_keys_and_tokens() {
+    let console = Harness::with(DEAR, |_| {});
+    let saving = async || console.get(&console.cookie_of("viewer"), "/rankings?format=json").await.json()["data"]["savings"][0].clone();
+    let of_keys = saving().await;
+    assert_eq!(of_keys["alternative"], "idle");
+    assert_eq!(of_keys["saving_usd"], "0.014", "four keys");
+    console.source.is_crowded.store(true, Ordering::Relaxed);
+    assert_eq!(saving().await["saving_usd"], "0.0175", "and one person's tokens");
 }

@@ -62,7 +62,7 @@ async fn consumers(cx: &Context<'_>, keys: Vec<String>) -> Vec<Consumer> {
 
 /// The position of the mapping of the tokens with this id, by the workspace in which they were used and by what is stored of their holder.
 /// Among several that may apply, it is the most generous, so that nobody is said to have used up a budget that they do not have.
-pub(super) fn choose_mapping(cx: &Context<'_>, catalog: &Catalog, usage_id: &str, workspace: Option<&str>) -> Option<usize> {
+pub(in crate::pages) fn choose_mapping(cx: &Context<'_>, catalog: &Catalog, usage_id: &str, workspace: Option<&str>) -> Option<usize> {
     let issuer = catalog.issuer_of(usage_id)?;
     let candidates = workspace.map_or(&[][..], |workspace| catalog.mappings_to(issuer, workspace));
     if let [only] = candidates {

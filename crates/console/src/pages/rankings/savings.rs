@@ -15,6 +15,7 @@ use crate::catalog::Catalog;
 use crate::context::Context;
 use crate::data::Slice;
 use crate::market::{Market, alternatives};
+use crate::pages::budgets::own::choose_mapping;
 use crate::pages::experiments;
 use crate::pages::matrix::Present;
 use crate::pages::spenders::Spenders;
@@ -74,11 +75,11 @@ impl Traffic {
 
 /// The largest savings of a window.
 pub(super) async fn load(cx: &Context<'_>, catalog: &Catalog, window: &Range<u32>, market: Market) -> Result<Vec<Saving>> {
-    let slice = Slice::days(&[Facet::Endpoint, Facet::Region, Facet::Key]);
-    let mut tally = Tally::<3, Traffic>::default();
+    let slice = Slice::days(&[Facet::Endpoint, Facet::Region, Facet::Key, Facet::Workspace]);
+    let mut tally = Tally::<4, Traffic>::default();
     let mut add = |Row { facets, totals, .. }: &Row| {
         if !is_probe_key(&facets.key) {
-            tally.entry([&facets.endpoint, &facets.region, &facets.key]).add(totals);
+            tally.entry([&facets.endpoint, &facets.region, &facets.key, &facets.workspace]).add(totals);
         }
     };
     cx.data.scan(&slice, window, &mut add).await?;
@@ -87,15 +88,14 @@ pub(super) async fn load(cx: &Context<'_>, catalog: &Catalog, window: &Range<u32
     let health = cx.data.health()?;
     let history = cx.uptime(Span::DAY, catalog)?;
     let present = Present::of_viewer(&health);
-    let mut policies: HashMap<&str, Option<Arc<Preferences>>> = HashMap::default();
+    let mut policies: HashMap<(&str, &str), Option<Arc<Preferences>>> = HashMap::default();
     let mut found: BTreeMap<(&str, &str), Found> = BTreeMap::new();
     for (ids, traffic) in groups.into_iter().take(MOST_GROUPS) {
-        let [endpoint, region, key] = texts.texts(ids);
+        let [endpoint, region, key, workspace] = texts.texts(ids);
         let totals = &traffic.totals();
         let is_in_market = |model: &str| catalog.models.get(model).is_some_and(|model| model.market == market);
         let Some(offer) = catalog.offer(endpoint).filter(|offer| is_in_market(&offer.endpoint.model)) else { continue };
-        let policy = policies.entry(key).or_insert_with(|| cx.data.key_access(key).map(|access| access.preferences));
-        // A key that is revoked sends no more traffic.
+        let policy = policies.entry((key, workspace)).or_insert_with(|| preferences_of(cx, catalog, key, workspace));
         let Some(preferences) = policy else { continue };
         let is_healthy = |endpoint: &str| {
             let Some(offer) = catalog.offer(endpoint) else { return false };
@@ -134,6 +134,15 @@ pub(super) async fn load(cx: &Context<'_>, catalog: &Catalog, window: &Range<u32
         })
     };
     Ok(found.into_iter().filter_map(row).collect())
+}
+
+/// Those of a key, or of a person's tokens in a workspace. `None` for one that sends no more traffic, such as a revoked key.
+fn preferences_of(cx: &Context<'_>, catalog: &Catalog, usage_id: &str, workspace: &str) -> Option<Arc<Preferences>> {
+    let access = match catalog.issuer_of(usage_id) {
+        Some(issuer) => cx.data.mapping_access(catalog, issuer, choose_mapping(cx, catalog, usage_id, Some(workspace))?),
+        None => cx.data.key_access(usage_id),
+    };
+    access.map(|access| access.preferences)
 }
 
 /// An idle endpoint counts: a cheaper one that nobody uses is the very case to find.
