@@ -141,7 +141,7 @@ mod tests {
     #[test]
     fn openais_hosts_for_client_certificates_have_the_prices_of_their_region() {
         for (host, region) in [("api", None), ("mtls.api", None), ("eu.api", Some("eu")), ("mtls-eu.api", Some("eu"))] {
-            let provider = ProviderInfo::new("openai", "OpenAI", &format!("https://{host}.openai.com/v1"), Dialect::OpenaiChat);
+            let provider = ProviderInfo::new("openai", "OpenAI", format!("https://{host}.openai.com/v1"), Dialect::OpenaiChat);
             assert_eq!(price_region(&provider).as_deref(), region, "{host}");
         }
     }
