@@ -20,7 +20,8 @@ async fn served(edge: &Gateway, key: &str, model: &str) -> String {
 
 async fn listed(edge: &Gateway, key: &str) -> Vec<String> {
     let models = edge.key(key).get("/v1/models").await.json();
-    let mut names: Vec<String> = models["data"].as_array().unwrap().iter().map(|model| model["id"].as_str().unwrap().to_owned()).collect();
+    let mut names: Vec<String> =
+        models["data"].as_array().into_iter().flatten().filter_map(|model| model["id"].as_str()).map(str::to_owned).collect();
     names.sort();
     names
 }
