@@ -12,13 +12,21 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use http::StatusCode;
 use parking_lot::Mutex;
+use tidegate_runtime::Tasks;
 use tokio::sync::watch;
 
 use crate::params::{Params, query_string};
 
 /// The forms that are being handled, and those that have just succeeded.
 #[derive(Clone, Default)]
-pub(crate) struct Submissions(Arc<Mutex<HashMap<SubmissionId, watch::Receiver<Option<http::Response<Bytes>>>>>>);
+pub(crate) struct Submissions {
+    by_id: Arc<Mutex<HashMap<SubmissionId, watch::Receiver<KeptResponse>>>>,
+    /// A set of their own, so that a shutdown does not wait for them to forget their responses.
+    tasks: Tasks,
+}
+
+/// `None` while the form is being handled.
+type KeptResponse = Option<http::Response<Bytes>>;
 
 /// One form with its values, in one sign-in.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
@@ -36,12 +44,12 @@ impl SubmissionId {
 impl Submissions {
     /// The response of `handle`, or that of the earlier submission with this id.
     pub(crate) async fn once(&self, id: SubmissionId, handle: impl Future<Output = Response> + Send + 'static) -> Response {
-        let mut receiver = match self.0.lock().entry(id) {
+        let mut receiver = match self.by_id.lock().entry(id) {
             Entry::Occupied(earlier) => earlier.get().clone(),
             Entry::Vacant(entry) => {
                 let (sender, receiver) = watch::channel(None);
                 // A task, so that a change is finished although its client has left. It ends when the response is forgotten.
-                tokio::spawn(self.clone().run(id, handle, sender));
+                self.tasks.spawn("console-form", self.clone().run(id, handle, sender));
                 entry.insert(receiver).clone()
             }
         };
@@ -49,7 +57,7 @@ impl Submissions {
         response.map_or_else(|| StatusCode::INTERNAL_SERVER_ERROR.into_response(), |response| response.map(Body::from))
     }
 
-    async fn run(self, id: SubmissionId, handle: impl Future<Output = Response>, sender: watch::Sender<Option<http::Response<Bytes>>>) {
+    async fn run(self, id: SubmissionId, handle: impl Future<Output = Response>, sender: watch::Sender<KeptResponse>) {
         let (parts, body) = handle.await.into_parts();
         // The response to a form is a page in memory.
         let body = axum::body::to_bytes(body, usize::MAX).await.unwrap_or_default();
@@ -57,14 +65,14 @@ impl Submissions {
 
         // A form that has failed is handled again, because the cause may be gone.
         let has_failed = response.status().is_client_error() || response.status().is_server_error();
-        if has_failed || self.0.lock().len() > MOST_KEPT {
-            self.0.lock().remove(&id);
+        if has_failed || self.by_id.lock().len() > MOST_KEPT {
+            self.by_id.lock().remove(&id);
             sender.send_replace(Some(response));
             return;
         }
         sender.send_replace(Some(response));
         tokio::time::sleep(KEPT_FOR).await;
-        self.0.lock().remove(&id);
+        self.by_id.lock().remove(&id);
     }
 }
 
