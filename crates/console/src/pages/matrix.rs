@@ -37,6 +37,8 @@ pub(super) struct Present<'a> {
     is_observed: bool,
     /// The regions whose health does not arrive here. They may have traffic.
     silent: Vec<&'a str>,
+    /// While a node or an edge does not respond: the regions whose edges do.
+    responding: Option<&'a BTreeMap<String, u32>>,
 }
 
 impl<'a> Present<'a> {
@@ -48,6 +50,7 @@ impl<'a> Present<'a> {
             unusable: HashMap::default(),
             demoted: health.table.quality.demotions().filter(|(_, tenant)| tenant.is_none()).map(|(endpoint, _)| endpoint).collect(),
             is_observed: true,
+            responding: None,
             silent: health.table.regions.iter().filter(|row| row.state == RegionState::Silent).map(|row| &*row.region).collect(),
         }
     }
@@ -65,7 +68,12 @@ impl<'a> Present<'a> {
     pub(super) fn with(self, recent: &'a FailureList) -> Self {
         let mut unusable = HashMap::<_, Vec<Unusable>>::default();
         recent.unusable.iter().for_each(|one| unusable.entry(&*one.provider).or_default().push(one.clone()));
-        Self { unusable, is_observed: recent.edges > 0 || !recent.missing.is_empty(), ..self }
+        let responding = (!recent.missing.is_empty()).then_some(&recent.edges_by_region);
+        Self { unusable, responding, is_observed: recent.edges > 0 || !recent.missing.is_empty(), ..self }
+    }
+
+    fn observes(&self, region: &str) -> bool {
+        self.is_observed && !self.silent.contains(&region) && self.responding.is_none_or(|regions| regions.contains_key(region))
     }
 
     /// The state for people.
@@ -164,7 +172,7 @@ impl Cell {
             state,
             affected,
             in_use,
-            is_observed: present.is_observed && !present.silent.contains(&region),
+            is_observed: present.observes(region),
             pinned: offers.iter().any(|offer| present.is_forced(*offer, region, Effect::Pin)),
             drained: offers.iter().filter(|offer| present.is_taken_out(**offer, region)).count(),
             demoted: offers.iter().filter(|offer| present.is_demoted(**offer)).count(),

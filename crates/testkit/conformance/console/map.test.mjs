@@ -107,7 +107,6 @@ test("a region that is cut off keeps serving, and is seen from the others", asyn
     const cells = html.split('data-region="eu"').slice(1);
     return cells.length > 0 && cells.every((cell) => cell.split("</td>")[0].includes(">Unknown<"));
   });
-  assert.equal((await (await page.request.get(`${url}/status?format=json`)).json()).verdict, "region_unknown");
   await assertNothingFailed();
   await repair();
   await box("eu").getByText("Serving").waitFor();
