@@ -87,7 +87,10 @@ fn why(decision: &Decision, choice: &Choice, pick: Pick) -> String {
         Pick::Probe => return "to find out whether it works again".to_owned(),
         Pick::Exploration => return "because too little was known about it".to_owned(),
         Pick::Strategy if choice.hedge => return "as a hedge, because the first token was late".to_owned(),
-        Pick::Strategy if open <= 1 => return "as the only endpoint that could be used".to_owned(),
+        Pick::Strategy if open == 0 => return "as a last resort, because no healthy endpoint was left".to_owned(),
+        Pick::Strategy if open == 1 && choice.number > 1 => return "as the only healthy endpoint that was left".to_owned(),
+        Pick::Strategy if open == 1 && choice.considered(decision).len() > 1 => return "as the only healthy endpoint".to_owned(),
+        Pick::Strategy if open == 1 => return "as the only endpoint that could be used".to_owned(),
         Pick::Strategy => match decision.strategy.mode {
             Mode::Balanced | Mode::Exacto => "price, failure score and speed",
             Mode::Simple | Mode::Price => "price",

@@ -48,6 +48,24 @@ fn a_failed_attempt_goes_to_every_other_endpoint_once() {
 }
 
 #[test]
+fn a_summary_calls_at_most_one_endpoint_the_only_one() {
+    let world = three();
+    let summary_of_failure = |seed| {
+        let mut plan = world.plan(world.intent(seed));
+        for _ in 0..3 {
+            let attempt = world.attempt(&mut plan);
+            world.end(&mut plan, &attempt, FAILS);
+        }
+        plan.decision().summary(&world.snapshot).text
+    };
+    let first = summary_of_failure(0);
+    assert!(first.contains("from 3 endpoints") && first.contains("as the only healthy endpoint that was left"), "{first}");
+
+    let with_open_breakers = (1..40).map(summary_of_failure).find(|text| text.matches("as a last resort").count() == 3);
+    assert!(with_open_breakers.is_some_and(|text| !text.contains("only")));
+}
+
+#[test]
 fn an_attempt_that_is_held_back_is_no_attempt_and_can_be_made_later() {
     let world = three();
     let mut plan = world.plan(world.intent(1));
