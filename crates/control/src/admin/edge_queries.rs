@@ -12,7 +12,7 @@ use tidegate_admin::read::{
 };
 use tidegate_admin::{AdminError, Json, Path, Result};
 use tidegate_proto::Kind;
-use tidegate_proto::v1::QueryEdgesRequest;
+use tidegate_proto::v1::{EdgeQueryResult, QueryEdgesRequest, UsageEdge};
 
 use super::Admin;
 use super::request::{ReasonOnly, Write};
@@ -231,8 +231,11 @@ async fn send<T: DeserializeOwned>(admin: &Admin, query: &EdgeQuery, reach: Reac
     let extra_seconds = if is_of_store || matches!(query, EdgeQuery::TestConnection(_)) { TEST_SECONDS } else { 0 };
     let (results, nodes) =
         admin.parts.edges.query(QueryEdgesRequest { json, one_per_region: reach == Reach::OnePerRegion, extra_seconds }).await;
-    let missing = nodes.iter().map(|node| format!("the edges of {node}")).collect();
-    let mut all = Results { values: Vec::new(), missing, failed: BTreeSet::new() };
+    let mut all = Results { values: Vec::new(), missing: Vec::new(), failed: BTreeSet::new() };
+    if !nodes.is_empty() {
+        let silent_nodes: Vec<_> = nodes.iter().map(|node| (&*node.name, &*node.region)).collect();
+        all.missing = unreached(&silent_nodes, &admin.edges_that_may_serve().await, &results, &reach);
+    }
     for result in results {
         match serde_json::from_slice::<std::result::Result<T, String>>(&result.json) {
             Ok(Ok(value)) => all.values.push(value),
@@ -244,7 +247,52 @@ async fn send<T: DeserializeOwned>(admin: &Admin, query: &EdgeQuery, reach: Reac
     all
 }
 
+/// The edges that a query has missed because of `silent_nodes`, which are names with regions. The edges of a node that has stopped follow
+/// another one within seconds, and are then not missing.
+fn unreached(silent_nodes: &[(&str, &str)], known: &[UsageEdge], results: &[EdgeQueryResult], reach: &Reach) -> Vec<String> {
+    let responding_regions: BTreeSet<&str> = results.iter().map(|result| &*result.region).collect();
+    let responding_edges: BTreeSet<&str> = results.iter().map(|result| &*result.edge).collect();
+    let mut missing = BTreeSet::new();
+    for UsageEdge { region, name, .. } in known {
+        if !responding_regions.contains(&**region) {
+            missing.insert(format!("the edges in {region}"));
+        } else if *reach == Reach::AllEdges && !responding_edges.contains(&**name) {
+            missing.insert(format!("{name} in {region}"));
+        }
+    }
+    for (node, region) in silent_nodes {
+        // Its region may have been cut off before any usage arrived from there.
+        if !responding_regions.contains(region) && known.iter().all(|edge| edge.region != *region) {
+            missing.insert(format!("the edges of {node}"));
+        }
+    }
+    missing.into_iter().collect()
+}
+
 /// The counters of each are read next.
 const MOST_ACTIVE: usize = 300;
 /// An edge waits this long for a provider or an object store.
 const TEST_SECONDS: u32 = 10;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn edges_that_respond_through_another_node_are_not_missing() {
+        let region = |name: &str| name[..2].to_owned();
+        let known = ["eu-1", "eu-2", "us-1"].map(|name| UsageEdge { name: name.to_owned(), region: region(name), ..UsageEdge::default() });
+        let table: [(&str, &[&str], Reach, &[&str]); 5] = [
+            ("eu", &["eu-1", "eu-2", "us-1"], Reach::AllEdges, &[]),
+            ("eu", &["eu-1", "us-1"], Reach::AllEdges, &["eu-2 in eu"]),
+            ("eu", &["eu-1", "us-1"], Reach::OnePerRegion, &[]),
+            ("eu", &["us-1"], Reach::OnePerRegion, &["the edges in eu"]),
+            ("ap", &["eu-1", "eu-2", "us-1"], Reach::AllEdges, &["the edges of control-1"]),
+        ];
+        for (region_of_node, responding, reach, expected) in table {
+            let result = |name: &&str| EdgeQueryResult { edge: (*name).to_owned(), region: region(name), ..EdgeQueryResult::default() };
+            let results: Vec<_> = responding.iter().map(result).collect();
+            assert_eq!(unreached(&[("control-1", region_of_node)], &known, &results, &reach), expected, "{responding:?}");
+        }
+    }
+}

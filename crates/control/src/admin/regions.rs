@@ -8,8 +8,8 @@ use tidegate_admin::api::{ClusterCheck, MayFail, RegionRemoved};
 use tidegate_admin::words::list;
 use tidegate_admin::{AdminError, Json, Result};
 use tidegate_consensus::Announcement;
-use tidegate_proto::v1::EditCluster;
 use tidegate_proto::v1::cluster_change::Change;
+use tidegate_proto::v1::{EditCluster, UsageEdge};
 
 use super::Admin;
 use super::recovery::{refused, rivalry};
@@ -72,15 +72,22 @@ impl Admin {
         let state = self.parts.published.load();
         let members = self.parts.proposer.agreement().status().members;
         let record = state.cluster();
-        let mut edges = match self.parts.usage.as_ref().filter(|_| self.embedded.is_none()) {
-            Some(usage) => usage.report(|store| store.edges()).await.unwrap_or_default(),
-            None => Vec::new(),
-        };
-        edges.retain(|edge| !edge.stopped && !record.has_removed(&edge.region, edge.until_ms));
+        let edges = self.edges_that_may_serve().await;
         let former = record.former_members.iter().map(|former| former.region.clone());
         let missing = former.filter(|region| members.iter().all(|member| member.region != *region));
         let unrecorded = self.standing.iter().flat_map(|standing| standing.learned.lock().unrecorded_regions.at(std::time::Instant::now()));
         edges.into_iter().map(|edge| edge.region).chain(missing).chain(unrecorded.filter(|region| !record.has_removed(region, 0))).collect()
+    }
+
+    /// The edges that have reported usage within a day, and have not said that they stop.
+    pub(super) async fn edges_that_may_serve(&self) -> Vec<UsageEdge> {
+        let mut edges = match &self.parts.usage {
+            Some(usage) if self.embedded.is_none() => usage.report(|store| store.edges()).await.unwrap_or_default(),
+            Some(_) | None => Vec::new(),
+        };
+        let state = self.parts.published.load();
+        edges.retain(|edge| !edge.stopped && !state.cluster().has_removed(&edge.region, edge.until_ms));
+        edges
     }
 }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use tidegate_consensus::MemberStatus;
 use tidegate_proto::FeatureLevel;
 use tidegate_proto::v1::sync_client::SyncClient;
 use tidegate_proto::v1::{ClusterRecord, EdgeQueryResult, EdgeStatus, EdgesRequest, GoneEdge, QueryEdgesRequest};
@@ -117,22 +118,22 @@ impl Edges {
         gathered
     }
 
-    /// Sends a query to the edges of all nodes. Returns their results, and the names of the nodes that did not respond.
-    pub(crate) async fn query(&self, request: QueryEdgesRequest) -> (Vec<EdgeQueryResult>, Vec<String>) {
+    /// Sends a query to the edges of all nodes. Returns their results, and the nodes that did not respond.
+    pub(crate) async fn query(&self, request: QueryEdgesRequest) -> (Vec<EdgeQueryResult>, Vec<MemberStatus>) {
         let status = self.agreement.status();
         let mut asked = tokio::task::JoinSet::new();
         for member in status.members.into_iter().filter(|member| member.id != status.node_id) {
             let mut client = SyncClient::new(self.peers.channel(&member.address)).max_decoding_message_size(LARGEST_REPLY);
             let request = request.clone();
             let limit = QUERY + Duration::from_secs(request.extra_seconds.into());
-            asked.spawn(async move { (member.name, timeout(limit, client.query_edges(request)).await) });
+            asked.spawn(async move { (member, timeout(limit, client.query_edges(request)).await) });
         }
         let mut results = self.followers.query(&request).await;
         let mut unreachable = Vec::new();
-        while let Some(Ok((name, reply))) = asked.join_next().await {
+        while let Some(Ok((member, reply))) = asked.join_next().await {
             match reply {
                 Ok(Ok(reply)) => results.extend(reply.into_inner().results),
-                Ok(Err(_)) | Err(_) => unreachable.push(name),
+                Ok(Err(_)) | Err(_) => unreachable.push(member),
             }
         }
         (results, unreachable)
