@@ -1,11 +1,14 @@
 //! The control plane's own cluster.
 
+use std::collections::BTreeSet;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tidegate_proto::{OLDEST_VERSION, is_too_old};
 
 use super::{LinkStatus, RaftRole};
 use crate::FeatureLevelView;
+use crate::read::in_region;
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
@@ -91,6 +94,8 @@ pub struct ClusterStatus {
     pub predecessors: Vec<String>,
     /// The link between each two regions that have control nodes.
     pub links: Vec<RegionLink>,
+    /// The regions of which neither a control node nor an edge responds. They may still serve their clients. Empty without `disks` or `check`.
+    pub regions_without_contact: Vec<String>,
     /// The Raft timing profile that this node runs with. Null for one server.
     pub timing: Option<String>,
     /// Null without `check`, and on a node that is no member.
@@ -107,11 +112,35 @@ impl ClusterStatus {
         own.chain(full).chain(self.check.iter().flat_map(|check| check.problems.clone())).collect()
     }
 
+    /// Tells regions that are cut off from control nodes that are down, by the edges that are connected to the nodes that respond.
+    pub fn locate_silence(&mut self, regions_of_edges: &BTreeSet<&str>) {
+        let responding = self.members.iter().filter(|member| member.responds != Some(false));
+        let responding: BTreeSet<&str> = responding.map(|member| &*member.region).collect();
+        let without_nodes: BTreeSet<&str> =
+            self.members.iter().map(|member| &*member.region).filter(|region| !responding.contains(region)).collect();
+        self.regions_without_contact = without_nodes.difference(regions_of_edges).map(|region| (*region).to_owned()).collect();
+
+        // Only control nodes measure a link.
+        for link in &mut self.links {
+            let is_unmeasured = link.regions.iter().any(|region| without_nodes.contains(&**region));
+            let is_lost = link.regions.iter().any(|region| self.regions_without_contact.contains(region));
+            if link.state == LinkStatus::Down && is_unmeasured && !is_lost {
+                link.state = LinkStatus::Unknown;
+            }
+        }
+    }
+
     /// What needs an operator although it may pass by itself.
     pub fn warnings(&self) -> Vec<String> {
         let ClusterCheck { problems, mut warnings, .. } = self.check.clone().unwrap_or_default();
         if self.raft.leader.is_none() && problems.is_empty() {
             warnings.push("this control node knows no leader. Edges keep serving, but nothing can be changed".to_owned());
+        }
+        for region in &self.regions_without_contact {
+            warnings.push(format!(
+                "no control node or edge of {region} responds, so its state is unknown. It may be cut off and still serve its clients: check \
+                 its network"
+            ));
         }
         for member in self.members.iter().filter(|member| member.responds == Some(false)) {
             let help = match member.build.as_deref() {
@@ -120,9 +149,10 @@ impl ClusterStatus {
                         "It last ran {version}, and this cluster needs {OLDEST_VERSION} or newer: start the new version with `--migrate`"
                     )
                 }
+                Some(_) | None if self.regions_without_contact.contains(&member.region) => continue,
                 Some(_) | None => "Check its process and its disk".to_owned(),
             };
-            warnings.push(format!("control node `{}` does not respond. {help}", member.name));
+            warnings.push(format!("control node `{}` does not respond{}. {help}", member.name, in_region(&member.region)));
         }
         warnings
     }
@@ -225,7 +255,7 @@ pub struct Finalized {
 pub struct RegionLink {
     /// In alphabetical order.
     pub regions: [String; 2],
-    /// `up`; `cut`, while both regions run and reach each other only through `via`; `down`; or `unknown`, while this node reaches neither.
+    /// `up`; `cut`, while both regions run and reach each other only through `via`; `down`; or `unknown`, while no control node measures it.
     #[schemars(with = "String")]
     pub state: LinkStatus,
     /// The shortest of the last minute. Null while no ping gets through.

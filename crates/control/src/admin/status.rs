@@ -68,13 +68,14 @@ pub(super) struct ClusterQuery {
 }
 
 pub(super) async fn cluster(admin: Admin, Query(query): Query<ClusterQuery>) -> Json<ClusterStatus> {
-    let gathering = async { if query.disks { admin.parts.edges.everywhere().await } else { Gathered::default() } };
+    let asks_others = query.disks || query.check;
+    let gathering = async { if asks_others { admin.parts.edges.everywhere().await } else { Gathered::default() } };
     let checking = async {
         let standing = admin.standing.as_deref().filter(|_| query.check)?;
         let survey = standing.wide_survey().await;
         survey.members.iter().any(|member| member.id == survey.own.node_id).then(|| (regions::check(standing, &survey), survey))
     };
-    let (Gathered { mut disks_full, unreachable, .. }, checked) = tokio::join!(gathering, checking);
+    let (Gathered { edges, mut disks_full, unreachable, .. }, checked) = tokio::join!(gathering, checking);
     let (check, survey) = checked.unzip();
     let status = admin.parts.proposer.agreement().status();
     disks_full.insert(status.node_id, admin.is_disk_full());
@@ -94,13 +95,17 @@ pub(super) async fn cluster(admin: Admin, Query(query): Query<ClusterQuery>) -> 
             sync_address: meta.map(|meta| meta.sync_address.clone()),
             build: meta.map(|meta| meta.build.clone()),
             disk_full: disks_full.get(&member.id).copied(),
-            responds: survey.as_ref().map(|survey| survey.responds(member)).or(query.disks.then(|| !unreachable.contains(&member.name))),
+            responds: survey.as_ref().map(|survey| survey.responds(member)).or(asks_others.then(|| !unreachable.contains(&member.name))),
         }
     });
     let predecessors = state.cluster().predecessors.iter().map(|cluster| cluster.id.clone()).collect();
     let links = admin.standing.iter().flat_map(|standing| standing.consensus.region_links()).map(links::shown).collect();
     let timing = status.timing.profile().map(|profile| profile.name.to_owned());
-    Json(ClusterStatus { members: members.collect(), predecessors, links, timing, check, raft: raft_status(status) })
+    let members = members.collect();
+    let raft = raft_status(status);
+    let mut cluster = ClusterStatus { raft, members, predecessors, links, regions_without_contact: Vec::new(), timing, check };
+    cluster.locate_silence(&edges.iter().map(|edge| &*edge.region).collect());
+    Json(cluster)
 }
 
 pub(super) async fn edges(admin: Admin) -> Json<EdgeList> {
