@@ -8,16 +8,13 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use foldhash::{HashMap, HashMapExt, HashSet};
 use futures_util::TryStreamExt;
-use http::Request;
-use tidegate_admin::api::EdgeList;
 use tidegate_admin::read::{
     BudgetList, CounterQuery, FailureList, FailureQuery, Health, RegionProgress, ReportedIncident, UptimeQuery, UptimeReport, UptimeSlot,
     UsagePeriod, UsageQuery, UsageScope,
 };
-use tidegate_admin::{AdminError, PREFIX, Principal, Result, Role};
+use tidegate_admin::{AdminError, Result};
 use tidegate_health::record::{newest_minute, provider_id, watched_id};
 use tidegate_ledger::{Facet, Filter, Period, Row, UnixMillis, UsageTotals, is_own_key};
 use tidegate_routing::EndpointId;
@@ -25,6 +22,7 @@ use tidegate_runtime::cache::{Cache, Eviction};
 
 use crate::access::Scope;
 use crate::catalog::{Catalog, PriceHistory};
+use crate::control_plane::ControlPlane;
 use crate::demo::Demo;
 use crate::latest::Latest;
 use crate::source::Source;
@@ -38,7 +36,7 @@ pub(crate) struct Data {
     health: Cache<(), Result<Arc<Health>>>,
     regions: Cache<(), Arc<[RegionProgress]>>,
     failures: Cache<FailureQuery, Arc<FailureList>>,
-    latest_edges: Latest<Result<Arc<EdgeList>>>,
+    latest_plane: Latest<Result<Arc<ControlPlane>>>,
     latest_failures: Latest<Result<Arc<FailureList>>>,
 }
 
@@ -177,7 +175,7 @@ impl Data {
             health: Cache::new(after_seconds(1)),
             regions: Cache::new(after_seconds(2)),
             failures: Cache::new(after_seconds(2)),
-            latest_edges: Latest::new(Duration::from_secs(1)),
+            latest_plane: Latest::new(Duration::from_secs(1)),
             latest_failures: Latest::new(Duration::from_secs(2)),
         }
     }
@@ -214,15 +212,11 @@ impl Data {
         Ok(list)
     }
 
-    /// The edges of the mesh, without waiting for a lost region.
-    pub(crate) async fn latest_edges(&self) -> Result<Arc<EdgeList>> {
-        let Some(admin) = self.source.admin().cloned() else { return Ok(Arc::default()) };
-        let query = async move {
-            let viewer = Principal { name: "console".to_owned(), roles: [Role::Viewer].into() };
-            let request = Request::get(format!("{PREFIX}/edges?stale=true")).body(Bytes::new()).map_err(|_| no_edge_list())?;
-            serde_json::from_slice(&admin.call(viewer, request).await?).map_err(|_| no_edge_list())
-        };
-        self.latest_edges.get(|| Box::pin(query)).await.map_or_else(|| Err(no_edge_list()), Arc::unwrap_or_clone)
+    /// The control plane and its edges, without waiting for a lost region. `None` on a standalone edge.
+    pub(crate) async fn latest_plane(&self) -> Result<Option<Arc<ControlPlane>>> {
+        let Some(admin) = self.source.admin().cloned() else { return Ok(None) };
+        let query = async move { ControlPlane::ask(&admin).await.map(Arc::new) };
+        self.latest_plane.get(|| Box::pin(query)).await.map_or_else(|| Err(no_edge_list()), Arc::unwrap_or_clone).map(Some)
     }
 
     /// What all clients got lately, without waiting for a lost region.

@@ -26,6 +26,7 @@ mod archive;
 mod catalog;
 mod config;
 mod context;
+mod control_plane;
 pub mod csv;
 mod data;
 pub mod demo;

@@ -14,6 +14,7 @@ mod expiring_keys;
 mod failures;
 pub(crate) mod fields;
 pub(crate) mod files;
+mod gateway_faults;
 pub(crate) mod health;
 mod impact;
 mod key_use;

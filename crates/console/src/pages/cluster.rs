@@ -1,82 +1,62 @@
 //! Regions, control nodes, edges and rollouts.
 
+use std::sync::Arc;
+
 use axum::response::Response;
 use http::Method;
 use maud::{Markup, html};
 use serde::Serialize;
 use serde_json::Value;
 use tidegate_admin::api::requests::OnlyReason;
-use tidegate_admin::api::{ClusterStatus, Edge, EdgeList, LinkStatus, NodeStatus, RegionLink, RolloutList, RolloutView, Stage};
+use tidegate_admin::api::{Edge, LinkStatus, RegionLink, RolloutList, RolloutView, Stage};
 use tidegate_admin::{Result, Role};
 
-use super::{failures, regions};
+use super::{failures, gateway_faults, regions};
 use crate::access::Right;
 use crate::context::{Context, Page};
+use crate::control_plane::ControlPlane;
 use crate::params::{Link, encode};
 use crate::ui::{self, Paging, format};
 
-/// Each part is the response of the admin API's route of that name.
 #[derive(Serialize)]
 struct Cluster {
-    status: NodeStatus,
-    cluster: ClusterStatus,
-    edges: EdgeList,
+    #[serde(flatten)]
+    plane: ControlPlane,
     rollouts: RolloutList,
-}
-
-async fn load(cx: &Context<'_>) -> Result<Cluster> {
-    let link = |path: &str| Link::new(path.to_owned());
-    // Both wait for nodes that are down.
-    let (cluster, edges) = tokio::try_join!(cx.read(link("/cluster").with("check", true).with("disks", true)), cx.read(link("/edges")))?;
-    Ok(Cluster { status: cx.read(link("/status")).await?, cluster, edges, rollouts: cx.read(link("/rollouts")).await? })
-}
-
-/// What is wrong with the gateway itself, in sentences.
-pub(super) async fn problems(cx: &Context<'_>) -> Result<Vec<String>> {
-    Ok(load(cx).await?.problems())
-}
-
-impl Cluster {
-    fn problems(&self) -> Vec<String> {
-        let about = |names: Vec<&String>, what: &str| (!names.is_empty()).then(|| format!("{what}: {}", format::list(&names, 3)));
-        let of_edges = [
-            about(self.edges.lost.iter().map(|edge| &edge.name).collect(), "edges disconnected without notice"),
-            about(self.edges.rejecting().map(|(edge, _)| &edge.name).collect(), "edges reject the newest configuration"),
-            self.edges.edges.is_empty().then(|| "no edge is connected".to_owned()),
-        ];
-        let all = self.cluster.problems(&self.status).into_iter().chain(self.cluster.warnings()).chain(of_edges.into_iter().flatten());
-        all.map(|text| format!("{}{}.", text[..1].to_uppercase(), &text[1..])).collect()
-    }
+    problems: Vec<String>,
 }
 
 pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
-    if !cx.data.has_admin() {
+    let Some(plane) = cx.data.control_plane().await? else {
         let advice = "It has no control plane. `tidegate status` checks it, and `tidegate dev mesh` shows this page with a cluster.";
         let body = html! { section.card { (ui::empty("This is a standalone edge", advice)) } };
         return cx.respond(&Value::Null, None, || Page { title: "Cluster".into(), body, ..Page::default() });
-    }
-    let data = load(cx).await?;
+    };
     let recent = cx.recent().await;
-    let of_processes = failures::of_processes(cx, &recent);
+    let health = cx.data.health()?;
+    let regions = regions::all(&health, &cx.regions, &recent);
+    let mut problems = gateway_faults::all(Some(&plane), &regions, &recent);
+    problems.extend(failures::of_processes(cx, &recent));
+    let rollouts = cx.read(Link::new("/rollouts".to_owned())).await?;
+    let whole = Cluster { plane: Arc::unwrap_or_clone(plane), rollouts, problems };
+    let Cluster { plane: data, rollouts, problems } = &whole;
     if cx.is_one_server() {
-        return cx.respond(&data, None, || server(&data, &of_processes));
+        return cx.respond(&whole, None, || server(data, problems));
     }
     let mut edges: Vec<(&Edge, bool)> = data.edges.lost.iter().map(|edge| (edge, true)).collect();
     edges.extend(data.edges.edges.iter().map(|edge| (edge, false)));
     edges.sort_by_key(|(edge, is_lost)| (!is_lost && edge.rejected.is_none(), &edge.region));
     let paging = Paging::new(cx.query.number("page")?, 100, edges.len());
-    let health = cx.data.health()?;
-    let regions = regions::all(&health, &cx.regions, &recent);
     let members = &data.cluster.members;
     // Without a quorum, Raft still names the last leader.
     let leader = members.iter().find(|member| member.leader && member.responds != Some(false)).map_or("None", |member| &member.name);
     let voters = format::count(data.cluster.voters(), "voter");
-    cx.respond(&data, None, || Page {
+    cx.respond(&whole, None, || Page {
         title: "Cluster".into(),
         note: data.status.raft.cluster_id.clone(),
         body: html! {
             div.stack #live data-live {
-                @for problem in data.problems().iter().chain(&of_processes) { p.notice.warn { (ui::message(problem)) } }
+                @for problem in problems { p.notice.warn { (ui::message(problem)) } }
                 (regions::drains(cx, &health))
                 div.tiles {
                     (ui::tile("Leader", leader, &format!("term {}", data.status.raft.term), &[]))
@@ -88,13 +68,13 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
                     (ui::tile("Revision", data.status.revision.to_string(), &format!("{} resources", data.status.resources), &[]))
                 }
                 @if regions.len() > 1 { div #regions { (ui::card("Regions", "", regions::table(&regions, &recent))) } }
-                div #nodes { (ui::card("Control nodes", "Only the leader knows how far each node lags.", member_table(&data))) }
+                div #nodes { (ui::card("Control nodes", "Only the leader knows how far each node lags.", member_table(data))) }
                 @if !data.cluster.links.is_empty() { div #links { (ui::card("Links between regions", "", link_table(&data.cluster.links))) } }
-                div #edges { (ui::card("Edges", "", html! { (edge_table(cx, paging.of(&edges), &data)) (paging.links(&cx.here())) })) }
-                (ui::card("Rollouts", "", rollout_table(cx, &data.rollouts.rollouts)))
+                div #edges { (ui::card("Edges", "", html! { (edge_table(cx, paging.of(&edges), data)) (paging.links(&cx.here())) })) }
+                (ui::card("Rollouts", "", rollout_table(cx, &rollouts.rollouts)))
             }
             @if regions.len() > 1 && cx.may(Right::Operate) { (regions::drain_form(cx, &regions)) }
-            @if let Some(running) = data.rollouts.running.filter(|_| cx.may(Right::Operate)) {
+            @if let Some(running) = rollouts.running.filter(|_| cx.may(Right::Operate)) {
                 @let form = ui::change_form(&cx.link(&format!("/rollouts/{running}/revert")), html! {}, html! { button.danger { "Revert" } });
                 (ui::card(&format!("Revert the rollout of revision {running}"), "", form))
             }
@@ -105,7 +85,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
 }
 
 /// The page of `tidegate serve`, which is its own cluster.
-fn server(data: &Cluster, problems: &[String]) -> Page {
+fn server(data: &ControlPlane, problems: &[String]) -> Page {
     let rejections = data.edges.rejecting().map(|(_, rejection)| &rejection.reason);
     let version = data.cluster.members.first().map_or("", |member| member.build.as_deref().unwrap_or_default());
     let body = html! {
@@ -124,7 +104,7 @@ pub(crate) async fn revert(cx: &Context<'_>) -> Result<Response> {
     Ok(cx.redirect(&cx.link("/cluster")))
 }
 
-fn member_table(data: &Cluster) -> Markup {
+fn member_table(data: &ControlPlane) -> Markup {
     let rows = html! {
         (ui::head(&["Name", "Region", "State", "Address", "Version", "#Lag, entries"]))
         tbody {
@@ -133,7 +113,7 @@ fn member_table(data: &Cluster) -> Markup {
                 tr {
                     th { (member.name) @if member.id == data.status.raft.node_id { " " span.tag { "this node" } } }
                     td { (member.region) }
-                    td { @if data.edges.unreachable_nodes.contains(&member.name) { (ui::state("bad", "No response")) } @else { (ui::state("ok", role)) } }
+                    td { @if member.responds == Some(false) { (ui::state("bad", "No response")) } @else { (ui::state("ok", role)) } }
                     td.muted { (member.address) }
                     td { (member.build.as_deref().unwrap_or_default()) }
                     td.num { (format::or_dash(member.lag, format::grouped)) }
@@ -169,7 +149,7 @@ pub(super) fn link_class(link: &RegionLink) -> &'static str {
     }
 }
 
-fn edge_table(cx: &Context<'_>, edges: &[(&Edge, bool)], data: &Cluster) -> Markup {
+fn edge_table(cx: &Context<'_>, edges: &[(&Edge, bool)], data: &ControlPlane) -> Markup {
     let rows = html! {
         (ui::head(&["Name", "Region", "State", "Address", "Version", "#Connected for"]))
         tbody {

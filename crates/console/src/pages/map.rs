@@ -21,14 +21,13 @@ mod tests;
 use axum::response::Response;
 use maud::{Markup, html};
 use serde::Serialize;
-use tidegate_admin::api::ClusterStatus;
 use tidegate_admin::{AdminError, Result};
 
 use self::mesh::Mesh;
 use self::selection::Selection;
+use super::{failures, gateway_faults, regions};
 use crate::context::{Context, Page};
 use crate::demo::controls::DemoState;
-use crate::params::Link;
 use crate::ui;
 
 #[derive(Serialize)]
@@ -44,15 +43,17 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     cx.shows_no_usage();
     let survey = cx.data.survey().await?;
     let catalog = cx.catalog()?;
-    let has_cluster = cx.data.has_admin() && !cx.is_one_server();
-    let cluster: Option<ClusterStatus> = if has_cluster { Some(cx.read(Link::new("/cluster".to_owned())).await?) } else { None };
-    let mesh = Mesh::of(&catalog, &survey, cluster.as_ref(), &cx.regions);
+    let plane = if cx.is_one_server() { None } else { survey.plane.as_deref() };
+    let regions = regions::all(&survey.health, &cx.regions, &survey.recent);
+    let mesh = Mesh::of(&catalog, &survey, &regions, plane);
     let region = cx.query.get("region");
     if let Some(unknown) = region.filter(|name| mesh.region(name).is_none()) {
         return Err(AdminError::not_found(format!("The mesh has no region `{unknown}`.")));
     }
-    let failing = super::failures::problems(&survey.recent, &catalog, cx.now_ms);
-    let data = Map { faults: faults::of(&mesh, &failing, &survey.recent.waiting), mesh, demo: demo::state(cx).await };
+    let failing = failures::problems(&survey.recent, &catalog, cx.now_ms);
+    let mut of_gateway = gateway_faults::all(survey.plane.as_deref(), &regions, &survey.recent);
+    of_gateway.extend(failures::of_processes(cx, &survey.recent));
+    let data = Map { faults: faults::of(&mesh, of_gateway, &failing, &survey.recent.waiting), mesh, demo: demo::state(cx).await };
     cx.respond(&data, None, || {
         let selection = Selection::new(&data.mesh, region, cx.query.get("providers") == Some("all"));
         let map = html! {
@@ -71,7 +72,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
                     @if let Some(state) = &data.demo { (demo::panel(cx, state, &data.mesh)) }
                 }
             },
-            command: if has_cluster { "tidegate control status; tidegate health" } else { "tidegate health" }.into(),
+            command: if plane.is_some() { "tidegate control status; tidegate health" } else { "tidegate health" }.into(),
             ..Page::default()
         }
     })

@@ -13,7 +13,7 @@ use super::expiring_keys::{self, ExpiringKey};
 use super::matrix::{self, Present, ProviderRow};
 use super::traffic::{Summary, Traffic};
 use super::troubles::{self, Drain, Trouble};
-use super::{breakdown, cluster, failures, marks, quality, setup, waiting};
+use super::{breakdown, failures, gateway_faults, marks, quality, setup, waiting};
 use crate::access::Right;
 use crate::catalog::Catalog;
 use crate::context::{Context, Page};
@@ -56,18 +56,14 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let catalog = cx.catalog()?;
     let regions = cx.region_names();
     let traffic = cx.optional("Usage", Traffic::load(cx).await);
-    let mut gateway_problems = if cx.may(Right::ReadMesh) {
-        cx.optional("The cluster's status", cluster::problems(cx).await).unwrap_or_default()
-    } else {
-        Vec::new()
-    };
     let health = cx.data.health()?;
     let history = cx.uptime(Span::DAY, &catalog)?;
+    let plane = if cx.may(Right::ReadMesh) { cx.optional("The cluster's status", cx.data.control_plane().await).flatten() } else { None };
+    let recent = cx.recent().await;
+    let mut gateway_problems = gateway_faults::all(plane.as_deref(), &super::regions::all(&health, &cx.regions, &recent), &recent);
     if cx.rights.has(Right::ReadMesh) {
         gateway_problems.extend(health.table.credentials_out.iter().map(rejected_credential));
     }
-    let recent = cx.recent().await;
-    gateway_problems.extend(quota_store_problem(cx, &recent));
     gateway_problems.extend(failures::of_processes(cx, &recent));
     let present = Present::of_viewer(&health).with(&recent);
     let (outages, impaired) =
@@ -186,17 +182,6 @@ fn verdict(cx: &Context<'_>, catalog: &Catalog, data: &Overview, recent: &Failur
         (troubles::drain_notices(cx, &data.drains))
         (expiring_keys::banner(&data.expiring_keys))
     }
-}
-
-fn quota_store_problem(cx: &Context<'_>, recent: &FailureList) -> Option<String> {
-    let edges = format!("{} of {}", recent.edges_without_quota_store, format::count(recent.edges as usize, "edge"));
-    let (what, error) = match &recent.quota_store_refusal {
-        Some(error) => ("refuses writes", format!(" Its error: {error}.")),
-        None => ("does not respond", String::new()),
-    };
-    let problem = format!("Redis {what} at {edges}. They count limits by themselves, and reject API keys that fail closed.{error}");
-    let of_server = format!("Redis {what}. The server counts limits by itself, and rejects API keys that fail closed.{error}");
-    (recent.edges_without_quota_store > 0).then(|| cx.say(&of_server, &problem).to_owned())
 }
 
 fn hourly(data: &Overview) -> Markup {

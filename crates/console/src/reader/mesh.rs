@@ -4,17 +4,17 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use tidegate_admin::Result;
-use tidegate_admin::api::EdgeList;
 use tidegate_admin::read::{FailureList, Health};
 
 use super::Reader;
 use crate::access::{Right, require};
+use crate::control_plane::ControlPlane;
 
 /// What the edges and control nodes of all regions have said lately.
 pub(crate) struct Survey {
     pub(crate) health: Arc<Health>,
-    /// Empty on a standalone edge.
-    pub(crate) edges: Arc<EdgeList>,
+    /// Absent on a standalone edge.
+    pub(crate) plane: Option<Arc<ControlPlane>>,
     pub(crate) recent: Arc<FailureList>,
 }
 
@@ -24,11 +24,16 @@ impl Reader<'_> {
         self.app.source.demo_address().filter(|_| self.rights.has(Right::ReadMesh))
     }
 
+    /// `None` on a standalone edge. A lost region does not delay it.
+    pub(crate) async fn control_plane(&self) -> Result<Option<Arc<ControlPlane>>> {
+        require(&self.rights, Right::ReadMesh)?;
+        self.app.recorded.latest_plane().await
+    }
+
     /// A lost region does not delay it.
     pub(crate) async fn survey(&self) -> Result<Survey> {
-        require(&self.rights, Right::ReadMesh)?;
         let recorded = &self.app.recorded;
-        let (edges, recent) = tokio::try_join!(recorded.latest_edges(), recorded.latest_failures())?;
-        Ok(Survey { health: recorded.health()?, edges, recent })
+        let (plane, recent) = tokio::try_join!(self.control_plane(), recorded.latest_failures())?;
+        Ok(Survey { health: recorded.health()?, plane, recent })
     }
 }

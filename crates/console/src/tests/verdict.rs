@@ -1,6 +1,6 @@
 //! What the Overview and the status page say about failing requests.
 
-use tidegate_admin::read::{Failure, FailureCause, FailureKind, FailureList, FindingRow, Minute, ProviderState, Unusable};
+use tidegate_admin::read::{Failure, FailureCause, FailureKind, FailureList, FindingRow, Minute, ProviderState, RedisUse, Unusable};
 use tidegate_quality::{Action, Check};
 
 use super::Harness;
@@ -90,10 +90,14 @@ async fn a_quality_finding_is_shown_to_those_whom_it_affects() {
     }
 }
 
+fn without_redis(list: &mut FailureList) {
+    list.redis_by_region.insert("eu".into(), RedisUse { edges: 1, failing: 1 });
+}
+
 #[tokio::test]
 async fn a_redis_that_refuses_writes_is_shown_with_its_error() {
     let console = after(FailureCause::Other, false, 61_000);
-    console.source.failures.lock().edges_without_quota_store = 1;
+    without_redis(&mut console.source.failures.lock());
     console.source.failures.lock().quota_store_refusal = Some("OOM command not allowed".into());
     let page = console.get(&console.cookie_of("viewer"), "/").await.text;
     assert!(page.contains("Redis refuses writes") && page.contains("OOM command not allowed") && !page.contains("Redis does not respond"));
@@ -101,7 +105,7 @@ async fn a_redis_that_refuses_writes_is_shown_with_its_error() {
 
 #[tokio::test]
 async fn nothing_is_green_while_redis_or_an_edge_is_missing() {
-    let breaks: [fn(&mut FailureList); 2] = [|list| list.edges_without_quota_store = 1, |list| list.missing = vec!["edge-2".into()]];
+    let breaks: [fn(&mut FailureList); 2] = [without_redis, |list| list.missing = vec!["edge-2".into()]];
     for break_it in breaks {
         let console = after(FailureCause::Other, false, 61_000);
         break_it(&mut console.source.failures.lock());

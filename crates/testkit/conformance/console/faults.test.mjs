@@ -108,10 +108,10 @@ const FAULTS = {
     () => admin("drain", "provider", "brightwater", "--lift", "--reason", "a test"),
   ],
   "Redis killed": [/Redis does not respond/, ...processesOf(["redis"], start.redis)],
-  "edge killed": [/Edges disconnected without notice: edge-2/, ...processesOf(["edge2"], start.edge)],
+  "edge killed": [/Edges that have disconnected without notice.*: edge-2/, ...processesOf(["edge2"], start.edge)],
   "quorum lost": [/has no quorum/, ...processesOf(["node2", "node3"], start.node)],
   "configuration rejected": [
-    /Edges reject the newest configuration/,
+    /Edges that reject the newest configuration/,
     applyRejected,
     () =>
       call("DELETE", "/resources/endpoint/tidal/harbor@second?immediate=true&force=true").then(() =>

@@ -48,7 +48,7 @@ pub(super) fn of_region(region: &Region, links: &Links<'_>) -> MapBox {
         Condition::Withdrawn => ("bad", "Withdrawn"),
         Condition::Drained => ("off", "Drained"),
         Condition::Silent => ("bad", "Silent"),
-        Condition::NoContact => ("bad", "No contact"),
+        Condition::NoContact => ("warn", "No contact"),
         Condition::Witness => ("off", "No edges"),
     };
     let name = if region.name == UNNAMED_REGION { "Gateway" } else { &region.name };

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use serde::Serialize;
-use tidegate_admin::api::{ClusterStatus, EdgeList, RegionLink};
-use tidegate_admin::read::{FailureList, ProviderState, RedisUse, RegionProgress, RegionRow, RegionState, fault_sentence};
+use tidegate_admin::api::{EdgeList, RegionLink};
+use tidegate_admin::read::{FailureList, ProviderState, RedisUse, RegionRow, RegionState, fault_sentence};
 use tidegate_routing::ObservedState;
 
 use crate::catalog::{Catalog, Offer};
+use crate::control_plane::ControlPlane;
 use crate::pages::matrix::{self, Present};
-use crate::pages::regions;
 use crate::reader::Survey;
 
 #[derive(Debug, Serialize)]
@@ -97,15 +97,14 @@ pub(super) struct Route {
 }
 
 impl Mesh {
-    /// `cluster` is absent on one server and on a standalone edge.
-    pub(super) fn of(catalog: &Catalog, survey: &Survey, cluster: Option<&ClusterStatus>, usage: &[RegionProgress]) -> Self {
-        let with_edges = regions::all(&survey.health, usage, &survey.recent);
+    /// `plane` is absent on one server and on a standalone edge.
+    pub(super) fn of(catalog: &Catalog, survey: &Survey, with_edges: &[RegionRow], plane: Option<&ControlPlane>) -> Self {
         let mut names: BTreeSet<&String> = with_edges.iter().map(|row| &row.region).collect();
-        if let Some(cluster) = cluster {
-            names.extend(cluster.members.iter().map(|member| &member.region));
-            names.extend(survey.edges.edges.iter().map(|edge| &edge.region));
+        if let Some(plane) = plane {
+            names.extend(plane.cluster.members.iter().map(|member| &member.region));
+            names.extend(plane.edges.edges.iter().map(|edge| &edge.region));
         }
-        let region = |name: &String| Region::of(name, with_edges.iter().find(|row| row.region == *name), survey, cluster);
+        let region = |name: &String| Region::of(name, with_edges.iter().find(|row| row.region == *name), survey, plane);
         let regions: Vec<Region> = names.into_iter().map(region).collect();
 
         let present = Present::of(&survey.health).with(&survey.recent);
@@ -116,7 +115,7 @@ impl Mesh {
             routes: heard().filter_map(|region| Route::of(&offers, &region.name, &present, &survey.recent)).collect(),
         };
         let providers = matrix::by_provider(catalog).into_iter().map(provider).collect();
-        Self { links: cluster.map(|cluster| cluster.links.clone()).unwrap_or_default(), regions, providers }
+        Self { links: plane.map(|plane| plane.cluster.links.clone()).unwrap_or_default(), regions, providers }
     }
 
     pub(super) fn region(&self, name: &str) -> Option<&Region> {
@@ -130,21 +129,23 @@ impl Mesh {
 }
 
 impl Region {
-    fn of(name: &str, row: Option<&RegionRow>, survey: &Survey, cluster: Option<&ClusterStatus>) -> Self {
-        let members = cluster.iter().flat_map(|cluster| &cluster.members).filter(|member| member.region == name);
+    fn of(name: &str, row: Option<&RegionRow>, survey: &Survey, plane: Option<&ControlPlane>) -> Self {
+        let members = plane.iter().flat_map(|plane| &plane.cluster.members).filter(|member| member.region == name);
         let mut nodes: Vec<Node> = members
             .map(|member| Node {
                 name: member.name.clone(),
                 voter: member.voter,
                 leader: member.leader,
-                responds: !survey.edges.unreachable_nodes.contains(&member.name),
+                responds: member.responds != Some(false),
             })
             .collect();
         nodes.sort_by(|a, b| a.name.cmp(&b.name));
-        let edges = if cluster.is_some() { edges_in(name, &survey.edges) } else { Vec::new() };
+        let edges = plane.map(|plane| edges_in(name, &plane.edges)).unwrap_or_default();
         let has_connected_edge = edges.iter().any(|edge| edge.state != EdgeState::Disconnected);
         let condition = match row.map(|row| row.state) {
-            _ if !nodes.is_empty() && !nodes.iter().any(|node| node.responds) && !has_connected_edge => Condition::NoContact,
+            _ if plane.is_some_and(|plane| plane.cluster.regions_without_contact.iter().any(|region| region == name)) => {
+                Condition::NoContact
+            }
             Some(RegionState::Drained) => Condition::Drained,
             Some(RegionState::Withdrawn) => Condition::Withdrawn,
             _ if has_connected_edge => Condition::Serving,

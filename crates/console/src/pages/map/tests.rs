@@ -1,10 +1,12 @@
 use serde_json::json;
-use tidegate_admin::api::LinkStatus;
+use tidegate_admin::api::{ClusterCheck, ClusterStatus, LinkStatus};
 use tidegate_admin::read::{Health, RedisUse};
 use tidegate_routing::EndpointSpec;
 
 use super::mesh::Condition;
 use super::*;
+use crate::control_plane::ControlPlane;
+use crate::params::Link;
 use crate::reader::Survey;
 use crate::tests::fixture::catalog_of;
 
@@ -29,7 +31,7 @@ impl World {
     fn new(regions: &[&str], edges: u32, providers: usize) -> Self {
         let providers: Vec<String> = (1..=providers).map(|number| format!("vendor-{number:02}")).collect();
         let mut survey = Parts { health: Health::default(), edges: Default::default(), recent: Default::default() };
-        let mut cluster = ClusterStatus::default();
+        let mut cluster: ClusterStatus = read(json!({ "leader": 1 }));
         for (at, region) in (0_u64..).zip(regions) {
             let name = (*region).to_owned();
             cluster
@@ -72,9 +74,13 @@ impl World {
 
     /// Its edges followed its own node.
     fn cut_off(&mut self, region: &str) {
-        self.survey.edges.unreachable_nodes.push(format!("control-{region}"));
+        self.stop_node(region);
         self.survey.edges.edges.retain(|edge| edge.region != region);
         self.survey.recent.edges -= self.survey.recent.edges_by_region.remove(region).unwrap();
+    }
+
+    fn stop_node(&mut self, region: &str) {
+        self.cluster.members.iter_mut().find(|member| member.region == region).unwrap().responds = Some(false);
         for link in self.cluster.links.iter_mut().filter(|link| link.regions.iter().any(|end| end == region)) {
             (link.state, link.round_trip_ms) = (LinkStatus::Down, None);
         }
@@ -93,15 +99,23 @@ impl World {
         self.survey.recent.unusable.extend(self.providers.iter().map(unreachable));
     }
 
+    fn survey(&self) -> Survey {
+        let Parts { health, edges, recent } = &self.survey;
+        let mut plane = ControlPlane { cluster: self.cluster.clone(), edges: edges.clone(), ..ControlPlane::default() };
+        plane.cluster.locate_silence(&edges.edges.iter().map(|edge| &*edge.region).collect());
+        Survey { health: health.clone().into(), plane: Some(plane.into()), recent: recent.clone().into() }
+    }
+
     fn mesh(&self) -> Mesh {
         let catalog = catalog_of(self.providers.iter().map(|slug| (EndpointSpec::new(&**slug, &**slug, "x/m"), 1)).collect(), Vec::new());
-        let Parts { health, edges, recent } = &self.survey;
-        let survey = Survey { health: health.clone().into(), edges: edges.clone().into(), recent: recent.clone().into() };
-        Mesh::of(&catalog, &survey, Some(&self.cluster), &[])
+        let survey = self.survey();
+        Mesh::of(&catalog, &survey, &regions::all(&survey.health, &[], &survey.recent), survey.plane.as_deref())
     }
 
     fn faults(&self) -> Vec<String> {
-        faults::of(&self.mesh(), &[], &self.survey.recent.waiting).into_iter().map(|fault| fault.message).collect()
+        let Survey { health, plane, recent } = self.survey();
+        let of_gateway = gateway_faults::all(plane.as_deref(), &regions::all(&health, &[], &recent), &recent);
+        faults::of(&self.mesh(), of_gateway, &[], &recent.waiting).into_iter().map(|fault| fault.message).collect()
     }
 }
 
@@ -113,25 +127,27 @@ fn each_fault_is_told_once_and_where_it_is() {
         (|world| world.set_state("vendor-02", "us", "down"), &["VENDOR-02 is down in us."]),
         (|world| world.lose_edge("edge-eu-2"), &["Edges that have disconnected without notice in eu: edge-eu-2."]),
         (|world| world.survey.recent.waiting = one_waiting(), &["1 request has waited 361 s for Kelpforge."]),
-        (|world| world.survey.recent.redis_by_region.get_mut("us").unwrap().failing = 1, &["Redis fails for 1 of 2 edges in us."]),
-        (|world| world.cut_link("ap/eu", "us"), &["The link between ap and eu is cut. Control traffic goes through us."]),
-        (|world| world.cut_off("us"), &["No control node or edge of us responds. Its edges may still serve their clients."]),
         (
-            |world| world.survey.edges.unreachable_nodes.push("control-ap".to_owned()),
+            |world| world.survey.recent.redis_by_region.get_mut("us").unwrap().failing = 1,
+            &["Redis does not respond in us, for 1 of 2 edges. Limits are counted in memory, and API keys that fail closed are rejected."],
+        ),
+        (
+            |world| world.cluster.check = Some(ClusterCheck { problems: vec!["no quorum".to_owned()], ..ClusterCheck::default() }),
+            &["No quorum."],
+        ),
+        (
+            |world| world.cut_off("us"),
+            &["No control node or edge of us responds, so its state is unknown. It may be cut off and still serve its clients: check its \
+               network."],
+        ),
+        (
+            |world| world.stop_node("ap"),
             &[
-                "This control node reaches no leader. Edges keep serving, but nothing can be changed.",
-                "Control nodes that do not respond in ap: control-ap.",
+                "Control node `control-ap` does not respond in ap. Check its process and its disk.",
                 "Without a control node, the states of providers are unknown in ap.",
             ],
         ),
-        (
-            |world| ["eu", "us"].into_iter().for_each(|region| world.cut_off(region)),
-            &[
-                "This control node reaches only 1 of 3 votes, which is no quorum. Edges keep serving, but nothing can be changed.",
-                "No control node or edge of eu responds. Its edges may still serve their clients.",
-                "No control node or edge of us responds. Its edges may still serve their clients.",
-            ],
-        ),
+        (|world| world.survey.edges.edges.retain(|edge| edge.region != "us"), &["No edge is connected in us."]),
         (
             |world| world.break_egress("eu"),
             &[
