@@ -19,6 +19,7 @@ pub(crate) mod health;
 mod impact;
 mod key_use;
 pub(crate) mod keys;
+mod limited;
 mod limits;
 mod managers;
 pub(crate) mod map;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Detour, ModelOutcomes, Unusable, WaitingRequests};
+use super::{Detour, LimitedRequests, ModelOutcomes, Unusable, WaitingRequests};
 
 /// Whose failures to list. Without a parameter, those of all clients.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
@@ -89,6 +89,9 @@ pub struct FailureList {
     /// The requests that still run, and have waited beyond their time.
     #[serde(default)]
     pub waiting: WaitingRequests,
+    /// The requests of the keys that are over a rate limit or a budget.
+    #[serde(default)]
+    pub limited: LimitedRequests,
     /// What is wrong with the processes themselves. Empty if the query has a filter.
     #[serde(default)]
     pub process_problems: Vec<ProcessProblem>,
@@ -204,6 +207,7 @@ impl FailureList {
             first_token_bounds_ms: lists.first().map(|list| list.first_token_bounds_ms.clone()).unwrap_or_default(),
             models: ModelOutcomes::merge(lists.iter_mut().flat_map(|list| std::mem::take(&mut list.models)).collect()),
             waiting: WaitingRequests::merge(lists.iter_mut().map(|list| std::mem::take(&mut list.waiting))),
+            limited: LimitedRequests::merge(lists.iter_mut().map(|list| std::mem::take(&mut list.limited))),
             process_problems: lists.iter_mut().flat_map(|list| std::mem::take(&mut list.process_problems)).collect(),
             unusable: Unusable::merge(lists.iter_mut().flat_map(|list| std::mem::take(&mut list.unusable))),
             detours: Detour::merge(lists.iter_mut().flat_map(|list| std::mem::take(&mut list.detours)).collect()),

@@ -25,7 +25,7 @@ use tidegate_admin::{AdminError, Result};
 
 use self::mesh::Mesh;
 use self::selection::Selection;
-use super::{failures, gateway_faults, regions};
+use super::{failures, gateway_faults, limited, regions};
 use crate::context::{Context, Page};
 use crate::demo::controls::DemoState;
 use crate::ui;
@@ -53,7 +53,9 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let failing = failures::problems(&survey.recent, &catalog, cx.now_ms);
     let mut of_gateway = gateway_faults::all(survey.plane.as_deref(), &regions, &survey.recent);
     of_gateway.extend(failures::of_processes(cx, &survey.recent));
-    let data = Map { faults: faults::of(&mesh, of_gateway, &failing, &survey.recent.waiting), mesh, demo: demo::state(cx).await };
+    let mut faults = faults::of(&mesh, of_gateway, &failing, &survey.recent.waiting);
+    faults.extend(limited::sentence(cx, &survey.recent.limited).await.map(|sentence| faults::fault("off", sentence)));
+    let data = Map { faults, mesh, demo: demo::state(cx).await };
     cx.respond(&data, None, || {
         let selection = Selection::new(&data.mesh, region, cx.query.get("providers") == Some("all"));
         let map = html! {

@@ -13,7 +13,7 @@ use super::expiring_keys::{self, ExpiringKey};
 use super::matrix::{self, Present, ProviderRow};
 use super::traffic::{Summary, Traffic};
 use super::troubles::{self, Drain, Trouble};
-use super::{breakdown, failures, gateway_faults, marks, quality, setup, waiting};
+use super::{breakdown, failures, gateway_faults, limited, marks, quality, setup, waiting};
 use crate::access::Right;
 use crate::catalog::Catalog;
 use crate::context::{Context, Page};
@@ -30,6 +30,8 @@ struct Overview {
     failing: Vec<FailingRequests>,
     /// Requests that wait beyond their time.
     waiting: WaitingRequests,
+    /// Whose requests their limits reject now.
+    limited: Option<String>,
     /// The number of edges that have said what their clients got. Without any, nothing is known.
     reporting_edges: u32,
     /// Providers that are down.
@@ -78,6 +80,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
         gateway_problems,
         failing: failures::problems(&recent, &catalog, cx.now_ms),
         waiting: recent.waiting.clone(),
+        limited: limited::sentence(cx, &recent.limited).await,
         reporting_edges: recent.edges,
         quality_incidents: quality::findings(&health.table.quality, u64::MAX),
         drains: troubles::drains(&catalog, &regions, &present),
@@ -178,6 +181,7 @@ fn verdict(cx: &Context<'_>, catalog: &Catalog, data: &Overview, recent: &Failur
                 @if failed > 0 && cx.rights.has(Right::Details) { a.button href=(cx.link("/requests").with("outcome", "unserved")) { "Show requests" } }
             }
         }
+        @if let Some(sentence) = &data.limited { (limited::notice(cx, sentence)) }
         (super::regions::notices(&data.drained_regions))
         (troubles::drain_notices(cx, &data.drains))
         (expiring_keys::banner(&data.expiring_keys))

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use tidegate_admin::read::{Failure, FailureKind, FailureList, FailureQuery, Minute, ModelOutcomes};
+use tidegate_admin::read::{Failure, FailureKind, FailureList, FailureQuery, LimitedKey, LimitedRequests, Minute, ModelOutcomes};
 use tidegate_ledger::Facets;
 
 use crate::active_config::auth::Principal;
@@ -17,7 +17,9 @@ pub(crate) struct Failures {
     /// By the start of the minute. Readers take a copy of the pointers, so that no failing request waits for them.
     minutes: Mutex<BTreeMap<u64, Arc<Tallies>>>,
     /// For each model and outcome, the requests in the minute of the last one and in the minute before.
-    of_models: Mutex<HashMap<(Arc<str>, Unserved), ModelTally>>,
+    of_models: Mutex<HashMap<(Arc<str>, Unserved), RecentTally>>,
+    /// The same for each client whose requests a rate limit or a budget rejects.
+    limited: Mutex<HashMap<Client, RecentTally>>,
     /// Rejections that count against availability, and are not in the usage totals yet.
     unavailable: Mutex<HashMap<Facets, u64>>,
     /// The counters at the start of each minute, oldest first. Only the last two have models.
@@ -53,13 +55,22 @@ struct Tally {
 }
 
 #[derive(Default)]
-struct ModelTally {
+struct RecentTally {
     last_ms: u64,
     this_minute: u64,
     minute_before: u64,
 }
 
-impl ModelTally {
+impl RecentTally {
+    fn add(&mut self, now_ms: u64) {
+        let [minute_before, this_minute] = self.at(now_ms);
+        *self = Self { last_ms: now_ms.max(self.last_ms), this_minute: this_minute + 1, minute_before };
+    }
+
+    fn is_over(&self, now_ms: u64) -> bool {
+        self.last_ms + FailureList::OVER_AFTER_MS <= now_ms
+    }
+
     /// The counts of the minute before that of `now_ms`, and of that minute.
     fn at(&self, now_ms: u64) -> [u64; 2] {
         match start_of(now_ms).saturating_sub(start_of(self.last_ms)) / MINUTE_MS {
@@ -104,10 +115,26 @@ impl Failures {
 
     /// Counts a request for the availability of a configured model.
     pub(crate) fn add_to_model(&self, model: Arc<str>, outcome: Unserved, now_ms: u64) {
-        let mut all = self.of_models.lock();
-        let tally = all.entry((model, outcome)).or_default();
-        let [minute_before, this_minute] = tally.at(now_ms);
-        *tally = ModelTally { last_ms: now_ms.max(tally.last_ms), this_minute: this_minute + 1, minute_before };
+        self.of_models.lock().entry((model, outcome)).or_default().add(now_ms);
+    }
+
+    /// Counts a request that a rate limit or a budget has rejected. Beyond [`MOST_ENTRIES`] clients, it is counted for its workspace.
+    pub(crate) fn add_limited(&self, mut client: Client, now_ms: u64) {
+        let mut limited = self.limited.lock();
+        if limited.len() >= MOST_ENTRIES && !limited.contains_key(&client) {
+            client.key = None;
+        }
+        limited.entry(client).or_default().add(now_ms);
+    }
+
+    fn limited(&self, query: &FailureQuery, now_ms: u64) -> LimitedRequests {
+        let limited = self.limited.lock();
+        let current = limited.iter().filter(|(client, tally)| client.matches(query) && !tally.is_over(now_ms));
+        LimitedRequests::merge(current.map(|(client, tally)| {
+            let requests = tally.at(now_ms).iter().sum();
+            let keys = client.key.iter().map(|key| LimitedKey { key: key.to_string(), requests }).collect();
+            LimitedRequests { count: requests, keys }
+        }))
     }
 
     /// The served and failed requests of each model that has any. `counts` are the counters now.
@@ -128,7 +155,7 @@ impl Failures {
             let requests = tally.at(now_ms).iter().sum();
             match outcome {
                 Unserved::Cached => all.get_mut(&**model).into_iter().for_each(|of| of.served = of.served.saturating_sub(requests)),
-                _ if tally.last_ms + FailureList::OVER_AFTER_MS <= now_ms => {}
+                _ if tally.is_over(now_ms) => {}
                 Unserved::Failed => all.entry(model.to_string()).or_default().failed = requests,
                 Unserved::GivenUp => all.entry(model.to_string()).or_default().waiting = requests,
             }
@@ -151,6 +178,7 @@ impl Failures {
         let mut marks = self.marks.lock();
         let is_kept = |at: u64| at <= start_ms && start_ms - at < KEPT_MS;
         self.minutes.lock().retain(|at, _| is_kept(*at));
+        self.limited.lock().retain(|_, tally| !tally.is_over(now_ms));
         marks.retain(|(at, _)| is_kept(*at));
         if marks.back().is_none_or(|(last, _)| *last < start_ms) {
             marks.push_back((start_ms, counts));
@@ -198,7 +226,13 @@ impl Failures {
             is_frequent: is_frequent(&kind.model),
         });
         let failures = Failure::combine(failures.collect()).into_iter().map(|failure| Failure { edges: 1, ..failure }).collect();
-        FailureList { failures, minutes: series.into_values().collect(), edges: 1, ..FailureList::default() }
+        FailureList {
+            failures,
+            minutes: series.into_values().collect(),
+            limited: self.limited(query, now_ms),
+            edges: 1,
+            ..FailureList::default()
+        }
     }
 }
 
@@ -275,6 +309,27 @@ mod tests {
         }
         let outcomes = &failures.by_model(&counts(6, 5), 2)["busy"];
         assert_eq!((outcomes.served, outcomes.failed, outcomes.waiting), (3, 0, 1));
+    }
+
+    #[test]
+    fn a_key_over_its_limit_is_listed_for_its_team_until_a_minute_has_passed_without_a_rejection() {
+        let failures = Failures::default();
+        let client = |workspace: &str, key: &str| Client { organisation: None, workspace: Some(workspace.into()), key: Some(key.into()) };
+        for key in ["runaway", "runaway", "other"] {
+            failures.add_limited(client("a", key), 1);
+        }
+        let seen = |workspace: &str, now_ms| {
+            failures.limited(&FailureQuery { workspace: Some(workspace.to_owned()), ..FailureQuery::default() }, now_ms)
+        };
+        assert_eq!((seen("a", 2).count, &seen("a", 2).keys[0]), (3, &LimitedKey { key: "runaway".to_owned(), requests: 2 }));
+        assert_eq!(seen("b", 2), LimitedRequests::default());
+        assert_eq!(seen("a", MINUTE_MS + 1), LimitedRequests::default());
+
+        for number in 0..1_000 {
+            failures.add_limited(client("b", &number.to_string()), 1);
+        }
+        assert_eq!(failures.limited.lock().len(), MOST_ENTRIES + 1);
+        assert_eq!(seen("b", 2).count, 1_000);
     }
 
     #[test]

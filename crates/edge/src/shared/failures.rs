@@ -67,7 +67,7 @@ impl Shared {
         if matches!(error, EdgeError::Auth(AuthFailure::Unknown)) {
             self.problems.unknown_key.holds(self.clock.unix_seconds());
         }
-        let Some(cause) = cause else { return };
+        let Some(cause) = cause else { return self.count_limited(principal, error) };
         // The request's own policy may not be known yet.
         let request =
             Failed { id: &arrived.id, principal, model: model.unwrap_or_default(), retention: Retention::Nowhere, is_impatient: false };
@@ -94,8 +94,15 @@ impl Shared {
             remarks.failure_cause = cause.map_or("", |cause| FailureCause::LABELS[cause as usize]);
             remarks.error_message = message;
         });
-        if let Some(cause) = cause {
-            self.count_unserved(request, error, fault, cause);
+        match cause {
+            Some(cause) => self.count_unserved(request, error, fault, cause),
+            None => self.count_limited(request.principal, error),
+        }
+    }
+
+    fn count_limited(&self, principal: Option<&Principal>, error: &EdgeError) {
+        if let (Some(principal), EdgeError::Quota(_)) = (principal, error) {
+            self.records.failures.add_limited(Client::of(principal), self.clock.unix_millis());
         }
     }
 

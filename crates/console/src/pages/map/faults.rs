@@ -14,7 +14,7 @@ pub(super) struct Fault {
     pub(super) message: String,
 }
 
-fn fault(class: &'static str, message: String) -> Fault {
+pub(super) fn fault(class: &'static str, message: String) -> Fault {
     Fault { class, message }
 }
 
