@@ -297,6 +297,9 @@ async fn demo_history_is_labelled_can_be_hidden_and_is_off_beside_a_real_provide
         let console = Harness::with(provider, |config| config.demo = true);
         let usage = console.get(&console.cookie_of("viewer"), &format!("/usage?days=7&format=json{query}")).await.json();
         assert_eq!((usage["demo"] == true, usage["data"]["total"]["requests"] != 4_200), (is_demo, is_demo), "{provider}{query}");
+        let report = console.get(&console.cookie_of("viewer"), &format!("/health?report=on{query}")).await.text;
+        assert!(!report.contains("Demo data</span>"), "the report has only what was recorded");
+        assert_eq!(report.contains("The demo data of Provider health is not in it."), is_demo);
     }
 }
 

@@ -20,10 +20,14 @@ use crate::ui::{self, format};
 pub(super) const FIELDS: [&str; 5] = ["report", "month", "from", "to", "target"];
 
 pub(super) fn page(cx: &Context<'_>) -> Result<Response> {
+    cx.shows_no_usage();
     let [month, from, to, provider, region] = ["month", "from", "to", "provider", "region"].map(|name| cx.query.text(name));
     let query = UptimeQuery { month, from, to, provider, region, target: cx.query.number("target")? };
     let catalog = cx.catalog()?;
     let report = load(cx, &catalog, &query)?;
+    if cx.data.is_demo() {
+        cx.lacks("The report has only what was recorded. The demo data of Provider health is not in it.".to_owned());
+    }
     if !cx.data.has_all_counts() {
         cx.lacks("Counts of requests are left out, because they include other teams.".to_owned());
     }
