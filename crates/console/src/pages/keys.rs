@@ -1,11 +1,10 @@
 //! The keys and teams of a scope.
 
-mod addresses;
 pub(crate) mod changes;
 pub(crate) mod detail;
 pub(crate) mod edits;
 mod expiry;
-mod models;
+mod lists;
 mod visibility;
 
 use std::ops::ControlFlow;

@@ -14,7 +14,7 @@ use tidegate_spec::resource::NO_ORGANISATION;
 use super::detail::OVERLAPS;
 use super::expiry::Expiries;
 use super::visibility::{changeable, may_hold_secret};
-use super::{addresses, edits, models};
+use super::{edits, lists};
 use crate::access::{Right, Scope};
 use crate::catalog::{ModelInfo, Team};
 use crate::context::{Context, Page, forbidden, require, scope_named, typed};
@@ -42,9 +42,9 @@ pub(super) fn form(cx: &Context<'_>, teams: &[&Team]) -> Markup {
             }
         }))
         (Expiries::of(cx, !cx.rights.has(Right::ChangeAllKeys)).field(cx, None))
-        (models::field(&Value::Null, &cx.form))
+        (lists::MODELS.render(&Value::Null, &cx.form))
         (limits::common_fields(&cx.form))
-        (addresses::field(&Value::Null, &cx.form))
+        (lists::ADDRESSES.render(&Value::Null, &cx.form))
         @if cx.rights.has(Right::ChangeAllKeys) { (tags::field(&Value::Null, &cx.form)) }
     };
     let is_personal = !cx.rights.has(Right::ChangeAllKeys) && cx.data.stores_people();
@@ -70,9 +70,9 @@ async fn create_key(cx: &Context<'_>) -> Result<Response> {
     let expires_at = expiries.chosen(cx)?.unwrap_or_else(|| expiries.first(cx));
 
     let mut policy = json!({});
-    models::apply(&mut policy, &cx.form);
+    lists::MODELS.apply(&mut policy, &cx.form);
     limits::apply(&mut policy, &cx.form)?;
-    addresses::apply(&mut policy, &cx.form);
+    lists::ADDRESSES.apply(&mut policy, &cx.form);
     // The tags of a key win over those of its team, so a member could move their costs to others.
     if is_member && cx.form.get("tags").is_some() {
         return Err(forbidden("Only an owner or a `key-admin` sets cost tags. Your key gets those of its team."));

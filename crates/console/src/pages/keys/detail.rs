@@ -87,9 +87,9 @@ pub(super) fn settings_form(cx: &Context<'_>, key: &KeyInfo) -> Markup {
         input type="hidden" name="revision" value=(sent.get("revision").unwrap_or(&key.revision.to_string()));
         (ui::field("Name", html! { input name="name" value=(sent.typed("name").unwrap_or(&key.name)) required; }))
         (team_field(cx, key))
-        (super::models::field(&policy, sent))
+        (super::lists::MODELS.render(&policy, sent))
         (limits::fields(&policy, Managers::default(), sent))
-        (super::addresses::field(&policy, sent))
+        (super::lists::ADDRESSES.render(&policy, sent))
         (tags::field(&policy, sent))
     };
     let form = ui::review_form(&action(cx, key, "edit"), fields, html! { button.primary { "Review the change" } });

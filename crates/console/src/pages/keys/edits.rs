@@ -11,7 +11,7 @@ use tidegate_ledger::UnixMillis;
 use tidegate_spec::resource::NO_ORGANISATION;
 
 use super::visibility::changeable;
-use super::{addresses, detail, models};
+use super::{detail, lists};
 use crate::access::{Right, Scope};
 use crate::context::{Confirmation, Context, forbidden, scope_named};
 use crate::pages::key_use::{KeyUse, add_last_use, last_use};
@@ -35,9 +35,9 @@ async fn edit_settings(cx: &Context<'_>, key: &KeyInfo) -> Result<Response> {
     let team = scope_named(&cx.app, cx.form.required("team")?)?.filter(|team| cx.scope.contains(team));
     let team = team.ok_or_else(|| forbidden("This team is not in your scope."))?;
     let mut policy = key.policy();
-    models::apply(&mut policy, &cx.form);
+    lists::MODELS.apply(&mut policy, &cx.form);
     limits::apply(&mut policy, &cx.form)?;
-    addresses::apply(&mut policy, &cx.form);
+    lists::ADDRESSES.apply(&mut policy, &cx.form);
     tags::apply(&mut policy, &cx.form)?;
 
     let before = settings(&key.name, &key.team(), key.policy());
