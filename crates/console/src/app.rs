@@ -172,7 +172,8 @@ impl App {
                     mapping: None,
                 })
             }
-            Identity::Holder(holder) => self.holder(holder).filter(|_| now_ms < holder.expires_ms),
+            Identity::Holder(holder) if now_ms >= holder.expires_ms => None,
+            Identity::Holder(holder) => self.holder(holder),
             Identity::Person { issuer, subject, name, groups, api_subject, is_stored } => {
                 self.oidc.as_ref().filter(|oidc| oidc.issuer() == issuer && !identity.person_ids().any(|id| self.is_disabled(&id)))?;
                 let id = PersonId::new(issuer, subject).actor_suffix();

@@ -154,7 +154,11 @@ impl<'a> ProviderClient<'a> {
         body: Option<Bytes>,
     ) -> Result<(ResponseHead, ResponseBody), NotSent> {
         let outgoing = self.prepare(method, path, body)?;
-        let on_sent = || self.on_sent.iter().for_each(|on_sent| on_sent());
+        let on_sent = || {
+            if let Some(on_sent) = &self.on_sent {
+                on_sent();
+            }
+        };
         match &self.provider.identity {
             Some(identity) => Box::pin(Signed { pool: self.pool, origin, identity, now: &|| self.now }.send(&outgoing, &on_sent)).await,
             None => Ok(self.pool.send_reporting(origin, &outgoing, &on_sent).await?),

@@ -84,7 +84,10 @@ impl<'a> Caller<'a> {
         if let Some(person) = &self.principal.person {
             return Some(person.id.subject());
         }
-        let (_issuer, subject) = PersonId::split_usage_key(&self.principal.public_id).filter(|_| self.principal.is_person())?;
+        if !self.principal.is_person() {
+            return None;
+        }
+        let (_issuer, subject) = PersonId::split_usage_key(&self.principal.public_id)?;
         Some(subject)
     }
 }

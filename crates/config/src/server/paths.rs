@@ -30,7 +30,11 @@ impl Resolver<'_> {
     fn visit(&mut self, key: &str, node: &mut Node) {
         match &mut node.value {
             // Only the secret of a header is a path, even if the header is named like a setting.
-            Value::Mapping(entries) if key == "headers" => entries.entries_mut().for_each(|entry| self.visit("", &mut entry.node)),
+            Value::Mapping(entries) if key == "headers" => {
+                for entry in entries.entries_mut() {
+                    self.visit("", &mut entry.node);
+                }
+            }
             Value::Mapping(_) if FREE_TEXT.contains(&key) => {}
             Value::Mapping(entries) => entries.entries_mut().for_each(|entry| self.visit(&entry.key, &mut entry.node)),
             Value::Sequence(items) => items.iter_mut().for_each(|item| self.visit(key, item)),

@@ -17,7 +17,9 @@ pub(super) async fn watch(shared: Arc<Shared>) {
         shared.spend.quotas.metrics.keys_expiring.set(expiring.len() as i64);
         for key in expiring {
             let account = key.resolve(&shared.state.load().owners);
-            account.rules.iter().flat_map(|rules| &rules.alerts).for_each(|(_, receiver)| alerts.raise_expiry(key, receiver));
+            for (_, receiver) in account.rules.iter().flat_map(|rules| &rules.alerts) {
+                alerts.raise_expiry(key, receiver);
+            }
         }
     }
 }

@@ -27,7 +27,7 @@ pub(super) fn note(sender: &Sender, alert: &Alert, notification: &Notification) 
     let is_shared = event.user.is_none() && notification.about.person.is_none();
     let counter = is_shared.then(|| Counter {
         organisation: account.organisation.as_deref().map(str::to_owned),
-        workspace: account.workspace.as_deref().filter(|_| limit.scope == Scope::Workspace).map(str::to_owned),
+        workspace: if limit.scope == Scope::Workspace { account.workspace.as_deref().map(str::to_owned) } else { None },
         key: (limit.scope == Scope::Key).then(|| alert.principal.public_id.to_string()),
         name: event.bucket.key.to_string(),
         amount: limit.amount,

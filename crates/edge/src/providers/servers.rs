@@ -186,7 +186,9 @@ fn compile(shared: &Shared) {
     let before = shared.state.load_full();
     let is_stale = before.servers.values().filter_map(|provider| provider.server.as_ref()).any(|server| !server.is_compiled());
     let is_due = before.next_change_at.is_some_and(|at| at <= shared.clock.unix_seconds());
-    if let Some(declared) = before.declared.as_deref().filter(|_| is_stale || is_due) {
+    if let Some(declared) = before.declared.as_deref()
+        && (is_stale || is_due)
+    {
         match RoutingState::build(declared.clone(), Some(&before), &shared.metrics) {
             Ok(state) => drop(shared.state.compare_and_swap(&before, Arc::new(state))),
             Err(problems) => tracing::warn!(?problems, "discovered models cannot be served"),

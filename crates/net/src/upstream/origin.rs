@@ -133,7 +133,10 @@ impl Origin {
         let host = authority.host().trim_start_matches('[').trim_end_matches(']').to_owned();
         let port = authority.port_u16().unwrap_or(if secure { 443 } else { 80 });
         let unreadable = |error: TlsError| OriginError::Tls { provider: provider.info.slug.to_string(), reason: error.to_string() };
-        let certificate = identity.certificate.clone().filter(|_| secure).map(ClientCertificate::open).transpose().map_err(unreadable)?;
+        let certificate = match &identity.certificate {
+            Some(files) if secure => Some(ClientCertificate::open(files.clone()).map_err(unreadable)?),
+            Some(_) | None => None,
+        };
         let tls = if secure { Some(tls_of(provider, &host, certificate.clone())?) } else { None };
         let header = HeaderValue::from_str(authority.as_str()).map_err(|_| bad("the host holds characters that a header cannot"))?;
         let proxy = match &provider.proxy {

@@ -194,7 +194,10 @@ impl<'a> Draft<'a> {
             let all = changes.iter().map(|(id, before, after)| (id, before.as_ref(), after.as_ref())).chain(unchanged);
             let listed = all.take(AUDIT_CHANGES).map(|(id, before, after)| {
                 let has_values = state.feature_level >= FeatureLevel::V8 && id.kind() == Some(Kind::Key);
-                let values = before.zip(after).filter(|_| has_values).and_then(|(before, after)| key_values::of_edit(before, after));
+                let values = match (before, after) {
+                    (Some(before), Some(after)) if has_values => key_values::of_edit(before, after),
+                    _ => None,
+                };
                 let (old_values, new_values) = values.unwrap_or_default();
                 AuditChange { id: Some(id.into()), before: digest(before), after: digest(after), old_values, new_values }
             });

@@ -107,9 +107,10 @@ impl<'de> Deserialize<'de> for Header {
 
             fn visit_str<E: de::Error>(self, text: &str) -> Result<Header, E> {
                 // Validation reports a reference that is not valid. 0.6.0 may have stored it as a text.
-                let reference =
-                    SecretRef::deserialize(de::value::StrDeserializer::<E>::new(text)).ok().filter(|_| header_secret::is_reference(text));
-                Ok(reference.map_or_else(|| Header::Text(text.to_owned()), Header::Secret))
+                match SecretRef::deserialize(de::value::StrDeserializer::<E>::new(text)) {
+                    Ok(reference) if header_secret::is_reference(text) => Ok(Header::Secret(reference)),
+                    Ok(_) | Err(_) => Ok(Header::Text(text.to_owned())),
+                }
             }
 
             fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Header, A::Error> {

@@ -231,10 +231,12 @@ pub(crate) fn list(control: &AdminClient, is_wanted: &dyn Fn(&KeyView) -> bool) 
     let mut after = String::new();
     loop {
         let KeyList { keys, more, .. } = control.get(&format!("/keys?limit=2000&after={}", encode(&after)))?.body;
-        let last = keys.last().filter(|_| more).map(|last| last.key.id.clone());
+        let last = keys.last().map(|last| last.key.id.clone());
         wanted.extend(keys.into_iter().filter(is_wanted));
-        let Some(last) = last else { return Ok(wanted) };
-        after = last;
+        match last {
+            Some(last) if more => after = last,
+            Some(_) | None => return Ok(wanted),
+        }
     }
 }
 

@@ -54,8 +54,14 @@ pub(super) async fn find(shared: &Shared, principal: &Principal) -> RejectionSea
 
 /// A token also stands for the newest personal keys of its person. A key stands only for itself.
 fn ids_of(principal: &Principal) -> Vec<String> {
-    let of_person = principal.person.iter().filter(|_| !principal.is_personal_key).flat_map(|person| person.record.keys.iter().rev());
-    of_person.take(MOST_KEYS).cloned().chain([principal.counted_as().to_string()]).collect()
+    let mut ids = Vec::new();
+    if let Some(person) = &principal.person
+        && !principal.is_personal_key
+    {
+        ids.extend(person.record.keys.iter().rev().take(MOST_KEYS).cloned());
+    }
+    ids.push(principal.counted_as().to_string());
+    ids
 }
 
 const TIMEOUT: Duration = Duration::from_secs(8);
