@@ -116,6 +116,19 @@ def test_a_viewer_diffs_the_values_and_a_commit_rotates_a_key(company: Company) 
     assert "nothing to change" in paste(platform, example(PAGE, "Check and diff in CI"))
 
 
+def test_a_key_of_the_chart_whose_secret_is_lost_expires_after_the_overlap(company: Company) -> None:
+    platform = company.release.namespace
+    lost = platform.secret("tidegate-key-search")
+    platform.kubectl("delete", "secret", "tidegate-key-search")
+    platform.kubectl("rollout", "restart", "deployment/tidegate-declare")
+    wait_for("the Secret is back", lambda: platform.attempt("kubectl", "get", "secret", "tidegate-key-search").returncode == 0)
+    new = platform.secret("tidegate-key-search")
+    company.wait_for_status(new["key"], 200)
+    company.wait_for_status(lost["key"], 200)
+    expiry = {key["id"]: key.get("expires_at") for key in json.loads(company.release.admin("keys", "list", "--json"))["keys"]}
+    assert expiry[lost["id"]] and not expiry[new["id"]]
+
+
 def test_a_team_gets_its_key_in_a_secret_and_edits_keep_it(company: Company) -> None:
     assert company.declare(API_KEY["spec"])["status"] == "True"
     paste(company.team, example(PAGE, "Let teams declare keys"))

@@ -27,8 +27,6 @@ use crate::cluster::upgrade::ResourceChange;
 use crate::log::state::{Id, State, organisation_in};
 use crate::sync::edges::Confirmed;
 
-/// How long the old secret stays valid after a rotation, by default: enough for a deployment.
-const OVERLAP_SECONDS: u64 = 24 * 3600;
 /// Longest wait for edges to confirm.
 const CONFIRM: Duration = Duration::from_secs(10);
 /// Keys in one response: the default, and the maximum.
@@ -301,7 +299,7 @@ pub(super) async fn rotate(admin: Admin, Path(path): Path<KeyPath>, Write(contex
         return Ok(Json(RotatedKey { issued: issued(unchanged, path.id, &text, true, key.expires_at), previous_until }));
     }
 
-    let overlap = body.overlap_seconds.unwrap_or(OVERLAP_SECONDS);
+    let overlap = body.overlap_seconds.unwrap_or(Rotate::OVERLAP_SECONDS);
     let now = admin.parts.clock.unix_seconds();
     let lifetime = KeyLifetime::of(&state);
     let expires_at = lifetime.of_rotation(&key, body.expires_at, now)?;

@@ -82,6 +82,11 @@ pub struct Rotate {
     pub reason: String,
 }
 
+impl Rotate {
+    /// How long the old secret stays valid by default: enough for a deployment.
+    pub const OVERLAP_SECONDS: u64 = 24 * 3600;
+}
+
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Revoke {

@@ -153,6 +153,7 @@ impl KeyPass<'_> {
         let secret = match self.server.secret(&name)? {
             Some(secret) if !(key.record.pruned && id_in(&secret.content).as_ref() == Some(&key.record.id)) => secret,
             before => {
+                key.expire(rotation.end_of_overlap())?;
                 let content = unstored.remove(key.name).map_or_else(|| self.create(key, &settings, &rotation), Ok)?;
                 let mut before = before.unwrap_or_else(|| Secret::new(&self.cluster.namespace, &name));
                 rotation::forget(&mut before);

@@ -39,6 +39,11 @@ impl Rotation {
         Self { name, overlap_seconds }
     }
 
+    /// When a secret that is replaced now stops working, in Unix seconds.
+    pub(super) fn end_of_overlap(&self) -> u64 {
+        Clock::start().unix_seconds().saturating_add(self.overlap_seconds.unwrap_or(Rotate::OVERLAP_SECONDS))
+    }
+
     /// Whether the Secret was made for another rotation, or has one that is unfinished.
     pub(super) fn is_due(&self, content: &Content) -> bool {
         applied(content) != self.name || content.contains_key(NEXT)

@@ -218,6 +218,16 @@ impl ManagedKey<'_> {
         Ok(())
     }
 
+    /// For a key whose Secret is lost. Pods may still have it in a variable, so it works until `at`, in Unix seconds.
+    pub(super) fn expire(&mut self, at: u64) -> anyhow::Result<()> {
+        let stored = if self.record.id.is_empty() { None } else { self.read()? };
+        if stored.is_some_and(|stored| stored.key.expires_at.is_none_or(|earlier| at < earlier)) {
+            self.send::<Written>(Method::PATCH, "", &Edit { expires_at: Some(at), reason: self.reason.clone(), ..Edit::default() })?;
+            self.changes.push(format!("replaces {}, which expires after the overlap", self.record.id));
+        }
+        Ok(())
+    }
+
     /// The Secret has another key now.
     pub(super) fn replace_by(&mut self, id: String) -> anyhow::Result<()> {
         let mut earlier = self.record.earlier.clone();
