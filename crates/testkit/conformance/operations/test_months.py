@@ -128,3 +128,32 @@ def test_a_name_moves_on_its_date_while_the_server_runs(server, world):
     assert server.chat(key, "company/fast").json()["model"] == "acme/small"
     company.clock.advance(60)
     until(lambda: server.chat(key, "company/fast").json()["model"] == "acme/large")
+
+
+def test_an_outage_across_the_end_of_a_month_is_in_both_reports_and_counted_once(server, world):
+    company = Company(server, world)
+    midnight = first_of_next(company.now())
+    eve = midnight - timedelta(days=1)
+    company.restart_at(midnight - timedelta(seconds=40))
+    key = server.new_key()
+    console = server.console()
+
+    def report(**query):
+        rows = console.client.get("/health", params={"format": "json", "provider": "small", **query}).json()["data"]["rows"]
+        return rows[0] if rows else {"down_seconds": 0, "incidents": []}
+
+    assert company.ask(key, 1) == [200]
+    world.faults["small"] = 500
+    until(lambda: company.ask(key, 1) != [200] and company.now() > midnight + timedelta(seconds=10))
+    del world.faults["small"]
+    until(lambda: company.ask(key, 1) == [200])
+    company.restart_at(midnight + timedelta(minutes=10))
+
+    old, new = until(lambda: (reports := [report(month=f"{month:%Y-%m}") for month in (eve, midnight)])[1]["down_seconds"] and reports)
+    both = report(**{"from": f"{eve:%Y-%m-%d}", "to": f"{midnight:%Y-%m-%d}"})
+    assert 0 < old["down_seconds"] <= 40
+    assert old["down_seconds"] + new["down_seconds"] == both["down_seconds"]
+    for month in (old, new, both):
+        assert [incident["down_seconds"] for incident in month["incidents"]] == [month["down_seconds"]]
+    file = console.client.get("/health", params={"format": "csv", "month": f"{eve:%Y-%m}"})
+    assert f"uptime-{eve:%Y-%m}-01-to-{eve:%Y-%m-%d}" in file.headers["content-disposition"]

@@ -123,7 +123,10 @@ impl Plan {
         let url = format!("http://127.0.0.1:{}", self.ports.console());
         let edge_url = format!("http://127.0.0.1:{edge}");
         let session_key = format!("file:{}", self.path(SESSION_KEY).display());
-        serde_json::json!({ "listen": address, "url": url, "edge_url": edge_url, "session_key": session_key, "demo": true }).to_string()
+        let section = serde_json::json!({
+            "listen": address, "url": url, "edge_url": edge_url, "session_key": session_key, "demo": true, "status_page": true,
+        });
+        section.to_string()
     }
 
     fn control_node(&self, node: u16, region: &str) -> String {
