@@ -108,6 +108,17 @@ impl UptimeQuery {
 }
 
 impl UptimeReport {
+    /// Why the incidents may add up to more than the providers' downtime. Empty unless one began before the first day or ended after the last.
+    pub fn note_on_incidents(&self) -> &'static str {
+        let day = |unix_ms| UnixMillis(unix_ms).date().to_string();
+        let is_within =
+            |incident: &ReportedIncident| day(incident.start_ms) >= self.from && day(incident.end_ms.saturating_sub(1)) <= self.to;
+        if self.incidents().iter().all(|(.., incident)| is_within(incident)) {
+            return "";
+        }
+        "An incident that reaches beyond these days is listed whole, with its saved and lost requests. Uptime counts only the part within them."
+    }
+
     /// The header of [`UptimeReport::csv_rows`].
     pub const COLUMNS: [&str; 29] = [
         "kind",

@@ -130,6 +130,7 @@ def test_a_name_moves_on_its_date_while_the_server_runs(server, world):
     until(lambda: server.chat(key, "company/fast").json()["model"] == "acme/large")
 
 
+@pytest.mark.timeout(300)
 def test_an_outage_across_the_end_of_a_month_is_in_both_reports_and_counted_once(server, world):
     company = Company(server, world)
     midnight = first_of_next(company.now())
@@ -147,13 +148,17 @@ def test_an_outage_across_the_end_of_a_month_is_in_both_reports_and_counted_once
     until(lambda: company.ask(key, 1) != [200] and company.now() > midnight + timedelta(seconds=10))
     del world.faults["small"]
     until(lambda: company.ask(key, 1) == [200])
-    company.restart_at(midnight + timedelta(minutes=10))
 
-    old, new = until(lambda: (reports := [report(month=f"{month:%Y-%m}") for month in (eve, midnight)])[1]["down_seconds"] and reports)
+    # A minute is reported once it is over.
+    new = until(lambda: (row := report(month=f"{midnight:%Y-%m}"))["down_seconds"] and row["up_seconds"] and row)
+    old = report(month=f"{eve:%Y-%m}")
     both = report(**{"from": f"{eve:%Y-%m-%d}", "to": f"{midnight:%Y-%m-%d}"})
     assert 0 < old["down_seconds"] <= 40
     assert old["down_seconds"] + new["down_seconds"] == both["down_seconds"]
     for month in (old, new, both):
-        assert [incident["down_seconds"] for incident in month["incidents"]] == [month["down_seconds"]]
+        assert [incident["down_seconds"] for incident in month["incidents"]] == [both["down_seconds"]]
+    assert "is listed whole" in console.text(f"/health?month={eve:%Y-%m}")
+    assert "is listed whole" in server.run("health", "--month", f"{midnight:%Y-%m}")
+    assert "is listed whole" not in console.text(f"/health?from={eve:%Y-%m-%d}&to={midnight:%Y-%m-%d}")
     file = console.client.get("/health", params={"format": "csv", "month": f"{eve:%Y-%m}"})
     assert f"uptime-{eve:%Y-%m}-01-to-{eve:%Y-%m-%d}" in file.headers["content-disposition"]

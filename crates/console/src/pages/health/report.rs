@@ -41,7 +41,7 @@ pub(super) fn page(cx: &Context<'_>) -> Result<Response> {
         body: html! {
             (filters(cx, &catalog, &query, &report))
             (ui::card("Providers", &format!("The target is {}% uptime.", report.target), providers(cx, &catalog, &report)))
-            (ui::card("Incidents", "", incidents(cx, &catalog, &report)))
+            (ui::card("Incidents", report.note_on_incidents(), incidents(cx, &catalog, &report)))
             @if cx.data.has_all_counts() { (ui::card("High error rates", "Intervals of 5 minutes in which more than 5% of the attempts failed.", error_periods(cx, &catalog, &report))) }
             (ui::card("Method", METHOD, html! {}))
         },

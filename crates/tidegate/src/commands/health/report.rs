@@ -129,7 +129,8 @@ fn incidents(report: &UptimeReport) -> String {
         lines.map(|line| format!("  {}\n", tidegate_config::visible(&line))).collect::<String>()
     });
     let table = table(&["incident", "provider", "region", "cause", "minutes down", "reason", "saved", "lost", "endpoints"], lines);
-    table.lines().zip(std::iter::once(String::new()).chain(details)).map(|(line, details)| format!("{line}\n{details}")).collect()
+    let lines = table.lines().zip(std::iter::once(String::new()).chain(details)).map(|(line, details)| format!("{line}\n{details}"));
+    lines.chain(report.note_on_incidents().lines().map(|note| format!("{note}\n"))).collect()
 }
 
 fn error_periods(report: &UptimeReport) -> String {
