@@ -1,6 +1,6 @@
 //! `GET /admin/v1/failures`: the requests that recently failed through no fault of their clients, by cause.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -120,6 +120,9 @@ pub struct FailureList {
     pub edges_by_region: BTreeMap<String, u32>,
     /// Edges and control nodes that did not respond.
     pub missing: Vec<String>,
+    /// The regions of which no control node responded. The states of their providers do not arrive, even if their edges respond.
+    #[serde(default)]
+    pub regions_without_nodes: BTreeSet<String>,
 }
 
 /// The Redis in which a region counts its limits.

@@ -65,7 +65,8 @@ impl<'a> Present<'a> {
     }
 
     /// With what edges say now.
-    pub(super) fn with(self, recent: &'a FailureList) -> Self {
+    pub(super) fn with(mut self, recent: &'a FailureList) -> Self {
+        self.silent.extend(recent.regions_without_nodes.iter().map(String::as_str));
         let mut unusable = HashMap::<_, Vec<Unusable>>::default();
         recent.unusable.iter().for_each(|one| unusable.entry(&*one.provider).or_default().push(one.clone()));
         let responding = (!recent.missing.is_empty()).then_some(&recent.edges_by_region);
@@ -218,10 +219,15 @@ impl Cell {
         }
     }
 
+    /// A narrow screen has no columns, and shows this in each cell.
+    pub(super) fn named_region(&self) -> Option<&String> {
+        (self.region != UNNAMED_REGION).then_some(&self.region)
+    }
+
     /// A cell of a table.
     pub(super) fn render(&self, history: &Uptime) -> Markup {
         html! {
-            td.cell data-region=[(self.region != UNNAMED_REGION).then_some(&self.region)] {
+            td.cell data-region=[self.named_region()] {
                 (self.strip(history))
                 p {
                     (self.label())

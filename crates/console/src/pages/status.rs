@@ -159,7 +159,7 @@ async fn load(visit: &Visit) -> Result<Response> {
                     th { (row.name) }
                     @for cell in &row.regions {
                         @let (class, label) = cell.words();
-                        td.cell { (cell.strip(&history)) p { (ui::state(class, label)) (cell.figures()) } }
+                        td.cell data-region=[cell.named_region()] { (cell.strip(&history)) p { (ui::state(class, label)) (cell.figures()) } }
                     }
                 }
             }

@@ -11,6 +11,7 @@ use tidegate_admin::read::{
     Explanation, FailureList, FailureQuery, FileDeletion, FileList, Owner, TokenHolder,
 };
 use tidegate_admin::{AdminError, Json, Path, Result};
+use tidegate_consensus::MemberStatus;
 use tidegate_proto::Kind;
 use tidegate_proto::v1::{EdgeQueryResult, QueryEdgesRequest, UsageEdge};
 
@@ -34,8 +35,12 @@ pub(super) async fn notes(admin: &Admin, id: &str) -> Vec<String> {
 }
 
 pub(super) async fn failures(admin: &Admin, query: FailureQuery) -> FailureList {
-    let Results { values, missing, .. } = send(admin, &EdgeQuery::Failures(query), Reach::AllEdges).await;
-    FailureList { missing, ..FailureList::merge(values) }
+    let Results { values, missing, silent_nodes, .. } = send(admin, &EdgeQuery::Failures(query), Reach::AllEdges).await;
+    let members = admin.parts.proposer.agreement().status().members;
+    let has_node =
+        |region: &String| members.iter().any(|member| member.region == *region && silent_nodes.iter().all(|node| node.id != member.id));
+    let regions_without_nodes = silent_nodes.iter().map(|node| node.region.clone()).filter(|region| !has_node(region)).collect();
+    FailureList { missing, regions_without_nodes, ..FailureList::merge(values) }
 }
 
 pub(super) async fn capacity(admin: &Admin) -> CapacityReport {
@@ -44,12 +49,12 @@ pub(super) async fn capacity(admin: &Admin) -> CapacityReport {
 }
 
 pub(super) async fn batches(admin: &Admin) -> BatchList {
-    let Results { values, missing, failed } = send(admin, &EdgeQuery::Batches, Reach::OnePerRegion).await;
+    let Results { values, missing, failed, .. } = send(admin, &EdgeQuery::Batches, Reach::OnePerRegion).await;
     BatchList { missing: missing.into_iter().chain(failed).collect(), ..BatchList::merge(values) }
 }
 
 pub(super) async fn files(admin: &Admin) -> FileList {
-    let Results { values, missing, failed } = send(admin, &EdgeQuery::Files, Reach::OnePerRegion).await;
+    let Results { values, missing, failed, .. } = send(admin, &EdgeQuery::Files, Reach::OnePerRegion).await;
     FileList { missing: missing.into_iter().chain(failed).collect(), ..FileList::merge(values) }
 }
 
@@ -211,6 +216,8 @@ struct Results<T> {
     missing: Vec<String>,
     /// The regions in which an edge responded with an error.
     failed: BTreeSet<String>,
+    /// The control nodes that did not respond.
+    silent_nodes: Vec<MemberStatus>,
 }
 
 impl<T> Results<T> {
@@ -229,12 +236,12 @@ async fn send<T: DeserializeOwned>(admin: &Admin, query: &EdgeQuery, reach: Reac
     let json = serde_json::to_vec(query).unwrap_or_default().into();
     let is_of_store = matches!(query, EdgeQuery::Batches | EdgeQuery::Files | EdgeQuery::CancelBatch(_) | EdgeQuery::DeleteFile(_));
     let extra_seconds = if is_of_store || matches!(query, EdgeQuery::TestConnection(_)) { TEST_SECONDS } else { 0 };
-    let (results, nodes) =
+    let (results, silent_nodes) =
         admin.parts.edges.query(QueryEdgesRequest { json, one_per_region: reach == Reach::OnePerRegion, extra_seconds }).await;
-    let mut all = Results { values: Vec::new(), missing: Vec::new(), failed: BTreeSet::new() };
-    if !nodes.is_empty() {
-        let silent_nodes: Vec<_> = nodes.iter().map(|node| (&*node.name, &*node.region)).collect();
-        all.missing = unreached(&silent_nodes, &admin.edges_that_may_serve().await, &results, &reach);
+    let mut all = Results { values: Vec::new(), missing: Vec::new(), failed: BTreeSet::new(), silent_nodes };
+    if !all.silent_nodes.is_empty() {
+        let nodes: Vec<_> = all.silent_nodes.iter().map(|node| (&*node.name, &*node.region)).collect();
+        all.missing = unreached(&nodes, &admin.edges_that_may_serve().await, &results, &reach);
     }
     for result in results {
         match serde_json::from_slice::<std::result::Result<T, String>>(&result.json) {

@@ -38,6 +38,14 @@ async function look() {
   };
 }
 
+/** Provider health and the status page claim nothing of this region's providers. */
+async function assertProvidersUnknownIn(region) {
+  for (const path of ["/health", "/status"]) {
+    const cells = (await (await page.request.get(url + path)).text()).split(`data-region="${region}"`).slice(1);
+    assert.ok(cells.length > 0 && cells.every((cell) => cell.split("</td>")[0].includes(">Unknown<")), path);
+  }
+}
+
 /** Holds whatever the fault is. */
 function assertAgreement({ overview, map, health, cluster, verdict, clients }) {
   assert.deepEqual(overview.gateway_problems, cluster);
@@ -125,7 +133,7 @@ after(async () => {
 
 test("a stopped control node is no broken link, and its edges are not missing", async () => {
   const { name, region } = (await json(page, `${url}/cluster`)).cluster.members.find((member) => member.name === "control-2");
-  await during("stop", name, (seen) => {
+  await during("stop", name, async (seen) => {
     assert.deepEqual(seen.cluster, [`Control node \`${name}\` does not respond in ${region}. Check its process and its disk.`]);
     assert.deepEqual(Object.values(seen.links).sort(), ["unknown", "unknown", "up"]);
     assert.doesNotMatch(seen.missing, /No response/);
@@ -133,6 +141,7 @@ test("a stopped control node is no broken link, and its edges are not missing", 
     assertAllServed(seen);
     assert.match(seen.control(), /`control-2` does not respond/);
     assert.equal(seen.status(region).status, 0);
+    await assertProvidersUnknownIn(region);
   });
 });
 
@@ -146,6 +155,7 @@ test("a region that is cut off is unknown, and its FOCUS file says that it is in
     assertAllServed(seen);
     assert.match(seen.control(), /no control node or edge of ap responds/);
     assert.match(seen.status("ap").text, /the control plane was last heard/);
+    await assertProvidersUnknownIn("ap");
     assert.match(await nameOfFile(), /focus-\d{4}-\d\d-incomplete\.csv/);
   });
   await waitFor("the file is whole", async () => /focus-\d{4}-\d\d\.csv/.test(await nameOfFile()));
@@ -216,16 +226,17 @@ test("the balancer takes the clients of a drained region elsewhere, and back, an
 });
 
 test("Revert ends a running rollout, and restores the setting", async () => {
-  const budget = async () => (await page.goto(url + PAGES.team)) && page.getByLabel("Budget per day").inputValue();
-  const before = await budget();
-  await page.getByLabel("Budget per day").fill("4321");
+  const field = page.locator("[name='spec.name']");
+  const name = async () => (await page.goto(url + PAGES["provider-form"])) && field.inputValue();
+  const before = await name();
+  await field.fill("Renamed");
   await page.getByRole("button", { name: "Review the change" }).click();
   await submit(page, "Apply");
-  assert.equal(await budget(), "4321");
+  assert.equal(await name(), "Renamed");
 
   await page.goto(`${url}/cluster`);
   await submit(page.locator("form[action*=revert]"), "Revert");
   await page.getByRole("region", { name: "Staged rollouts" }).getByText("reverted").waitFor();
-  assert.equal(await budget(), before);
+  assert.equal(await name(), before);
   await eventually("all are well", assertWell);
 });

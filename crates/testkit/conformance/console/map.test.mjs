@@ -102,11 +102,6 @@ test("a region that is cut off keeps serving, and is seen from the others", asyn
   await box("eu").getByText("No contact").waitFor();
   await page.locator(".brackets a.bad").nth(1).waitFor();
   await page.locator(".map .leader").waitFor();
-  await waitFor("Provider health calls it unknown, and not idle", async () => {
-    const html = await (await page.request.get(`${url}/health`)).text();
-    const cells = html.split('data-region="eu"').slice(1);
-    return cells.length > 0 && cells.every((cell) => cell.split("</td>")[0].includes(">Unknown<"));
-  });
   await assertNothingFailed();
   await repair();
   await box("eu").getByText("Serving").waitFor();
