@@ -1,5 +1,6 @@
 //! Regions, control nodes, edges and rollouts.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use axum::response::Response;
@@ -50,6 +51,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let members = &data.cluster.members;
     // Without a quorum, Raft still names the last leader.
     let leader = members.iter().find(|member| member.leader && member.responds != Some(false)).map_or("None", |member| &member.name);
+    let regions_of_edges: BTreeSet<&str> = data.edges.edges.iter().map(|edge| &*edge.region).collect();
     let voters = format::count(data.cluster.voters(), "voter");
     cx.respond(&whole, None, || Page {
         title: "Cluster".into(),
@@ -59,12 +61,11 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
                 @for problem in problems { p.notice.warn { (ui::message(problem)) } }
                 (regions::drains(cx, &health))
                 div.tiles {
-                    (ui::tile("Leader", leader, &format!("term {}", data.status.raft.term), &[]))
-                    (ui::tile("Control nodes", members.len(), &voters, &[]))
+                    (ui::tile("Leader", leader, &format!("of {voters}, in term {}", data.status.raft.term), &[]))
                     @if let Some(left) = data.cluster.may_fail() {
                         (ui::tile("May still fail", format::count(left.nodes, "node"), &format!("or {}", format::count(left.regions, "region")), &[]))
                     }
-                    (ui::tile("Edges", data.edges.edges.len(), &format!("in {}", format::count(cx.regions.len(), "region")), &[]))
+                    (ui::tile("Edges", data.edges.edges.len(), &format!("in {}", format::count(regions_of_edges.len(), "region")), &[]))
                     (ui::tile("Revision", data.status.revision.to_string(), &format!("{} resources", data.status.resources), &[]))
                 }
                 @if regions.len() > 1 { div #regions { (ui::card("Regions", "", regions::table(&regions, &recent))) } }

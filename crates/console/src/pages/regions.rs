@@ -68,7 +68,7 @@ pub(super) fn table(regions: &[RegionRow], recent: &FailureList) -> Markup {
                 tr {
                     th { (row.region) }
                     td.wrap { (ui::state(class, label)) @if !note.is_empty() { small { (note) } } }
-                    td.num { (edges(recent, &row.region)) }
+                    td.num { (format::or_dash(recent.edges_by_region.get(&row.region), ToString::to_string)) }
                 }
             }
         }

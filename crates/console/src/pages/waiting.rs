@@ -20,7 +20,11 @@ pub(super) fn notice(cx: &Context<'_>, waiting: &WaitingRequests) -> Markup {
 
 /// What the viewer may see of them. They may be those of colleagues, which a member cannot open.
 pub(super) async fn load(cx: &Context<'_>) -> WaitingRequests {
-    if cx.rights.has(Right::AllDetails) { cx.recent().await.waiting.clone() } else { WaitingRequests::default() }
+    if !cx.rights.has(Right::AllDetails) {
+        return WaitingRequests::default();
+    }
+    // The list of requests already names the edges that do not respond.
+    cx.optional("What waits now", cx.data.failures().await).map(|recent| recent.waiting.clone()).unwrap_or_default()
 }
 
 pub(super) fn card(waiting: &WaitingRequests) -> Markup {
