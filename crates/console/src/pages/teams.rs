@@ -132,8 +132,7 @@ fn form(cx: &Context<'_>, target: &Target) -> Markup {
             div.submit { button.primary { "Review the change" } }
         }
     };
-    let regions =
-        if cx.is_one_server() { "" } else { " Each region has the whole amount, unless a limit is `global` in the configuration." };
+    let regions = if cx.is_one_server() { "" } else { " By default, regions share a budget, and each has the whole of a rate." };
     ui::card("Limits and cost tags", &format!("They apply to all keys of the team.{regions}"), form)
 }
 
