@@ -1,4 +1,4 @@
-//! Alerts about budgets, unusual spend, expiring keys and outages. Those of budgets are raised in `spend/alerts.rs`, while a request is admitted.
+//! Alerts about budgets, unusual spend, expiring keys and outages. Those of budgets begin in `spend/alerts.rs`, while a request is admitted.
 //!
 //! ```text
 //! `usage_alerts`, `outages` > `notification` > `sender`: filter, claim, retry > `post`, `mail`
@@ -14,6 +14,7 @@ mod open_budgets;
 mod outages;
 mod post;
 mod sender;
+mod thresholds;
 pub(crate) mod unusual_spend;
 mod usage_alerts;
 
@@ -35,6 +36,7 @@ pub(crate) fn start(shared: Arc<Shared>, tasks: &Tasks) {
     tasks.spawn("alert-memory", Arc::clone(&sender.memory).keep(tasks.shutdown().clone()));
     outages::start(Arc::clone(&sender), tasks);
     until_shutdown(tasks, "expiring-keys", expiring_keys::watch(Arc::clone(&sender.shared)));
+    until_shutdown(tasks, "budget-thresholds", thresholds::watch(Arc::clone(&sender.shared)));
     until_shutdown(tasks, "open-budgets", open_budgets::watch(Arc::clone(&sender)));
 
     let places = Arc::new(Semaphore::new(AT_ONCE));

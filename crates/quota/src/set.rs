@@ -36,7 +36,7 @@ pub enum User {
 }
 
 /// The limits of one key, its workspace and its organisation, ready to count.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct LimitSet {
     pub(crate) subject: Subject,
     user: User,

@@ -1,6 +1,6 @@
 //! Alerts on their way to the task that sends them.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use tidegate_runtime::cache::{Cache, Eviction};
 use tokio::sync::mpsc;
 
 use super::unusual_spend::{Spenders, UnusualSpend};
-use crate::active_config::auth::Principal;
+use crate::active_config::auth::{Account, Principal};
 
 /// The queue.
 pub(crate) struct Alerts {
@@ -19,10 +19,19 @@ pub(crate) struct Alerts {
     receiver: Mutex<Option<mpsc::Receiver<Alert>>>,
     /// The names of those that this edge has queued.
     raised: Cache<String, ()>,
+    /// By the name of their counter.
+    pub(crate) near_thresholds: Mutex<HashMap<Arc<str>, NearThreshold>>,
     /// Whose spend to compare with their usual one.
     pub(crate) spenders: Spenders,
     /// The IDs of API keys that were used in the week before their expiry.
     pub(crate) expiring: Mutex<HashSet<Arc<str>>>,
+}
+
+/// A budget that reaches a threshold if its running requests cost what they have reserved.
+pub(crate) struct NearThreshold {
+    pub(crate) bucket: Arc<Bucket>,
+    pub(crate) limits: LimitSet,
+    pub(crate) principal: Principal,
 }
 
 /// One event for one receiver.
@@ -68,37 +77,62 @@ impl Default for Alerts {
     fn default() -> Self {
         let (queue, receiver) = mpsc::channel(QUEUED);
         let raised = Cache::new(Eviction { time_to_idle: Some(MONTH), ..Eviction::above(REMEMBERED) });
-        Self { queue, receiver: Mutex::new(Some(receiver)), raised, spenders: Spenders::default(), expiring: Mutex::default() }
+        Self {
+            queue,
+            receiver: Mutex::new(Some(receiver)),
+            raised,
+            near_thresholds: Mutex::default(),
+            spenders: Spenders::default(),
+            expiring: Mutex::default(),
+        }
     }
 }
 
 impl Alerts {
-    /// Queues the warning of the highest threshold that a budget has reached.
+    /// Has a budget watched if what is left of it after all reservations is beyond a threshold that is still to be announced.
     #[cold]
+    pub(crate) fn watch(&self, bucket: &Arc<Bucket>, remaining: i64, limits: &LimitSet, principal: &Principal, now_us: u64) {
+        if !self.is_news(bucket, remaining, principal, now_us) {
+            return;
+        }
+        let mut watched = self.near_thresholds.lock();
+        if watched.len() < QUEUED && !watched.contains_key(&bucket.key) {
+            let budget = NearThreshold { bucket: Arc::clone(bucket), limits: limits.clone(), principal: principal.detached() };
+            watched.insert(Arc::clone(&bucket.key), budget);
+        }
+    }
+
+    /// Whether a receiver has yet to hear of the highest threshold that a budget reaches with so much `remaining`.
+    pub(crate) fn is_news(&self, bucket: &Bucket, remaining: i64, principal: &Principal, now_us: u64) -> bool {
+        let limit = &bucket.limit;
+        let account = principal.account();
+        let (Some(period), Some(percent)) = (period_of(limit, now_us), highest_reached(limit, remaining)) else { return false };
+        receivers(&account, limit).any(|receiver| self.raised.get(&name_of(bucket, period, Level::Warning(percent), receiver)).is_none())
+    }
+
+    /// Queues the warning of the highest threshold that a budget has reached.
     pub(crate) fn warn(&self, bucket: &Arc<Bucket>, remaining: i64, limits: &LimitSet, principal: &Principal, now_us: u64) {
         if let Some(percent) = highest_reached(&bucket.limit, remaining) {
             self.raise(Level::Warning(percent), bucket, remaining, limits, principal, now_us);
         }
     }
 
-    /// Queues an alert for the receivers of the limit's owner and of the levels above it.
+    /// Queues an alert for each receiver that has not had it.
     #[cold]
     pub(crate) fn raise(&self, level: Level, bucket: &Arc<Bucket>, remaining: i64, limits: &LimitSet, principal: &Principal, now_us: u64) {
         let limit = &bucket.limit;
         let account = principal.account();
         let subject = limits.subject();
-        let (Some(rules), Some(window)) = (&account.rules, limit.dimension.window().filter(|_| limit.dimension.is_spend())) else { return };
-        let period = limit.period(now_us, window);
-        for (_, receiver) in rules.alerts.iter().filter(|(scope, _)| scope.is_none_or(|scope| scope >= limit.scope)) {
-            let name_of = |level: Level| format!("{} {} {} {level} {receiver}", bucket.key, limit.amount, period.start);
-            let name = name_of(level);
+        let Some(period) = period_of(limit, now_us) else { return };
+        for receiver in receivers(&account, limit) {
+            let name = name_of(bucket, period, level, receiver);
             if !self.raised.insert_new(&name, ()) {
                 continue;
             }
-            // Use falls when a request costs less than it has reserved, and a threshold that was skipped is no news then.
+            // Use falls with a refund, and a threshold that was skipped is no news then.
             if let Level::Warning(reached) = level {
                 for lower in limit.thresholds().filter(|percent| *percent < reached) {
-                    self.raised.insert(&name_of(Level::Warning(lower)), ());
+                    self.raised.insert(&name_of(bucket, period, Level::Warning(lower), receiver), ());
                 }
             }
 
@@ -181,6 +215,21 @@ impl fmt::Display for Level {
             Self::Exhausted => f.write_str("budget.exhausted"),
         }
     }
+}
+
+/// `None` unless the limit is a budget.
+fn period_of(limit: &Limit, now_us: u64) -> Option<Period> {
+    if limit.dimension.is_spend() { Some(limit.period(now_us, limit.dimension.window()?)) } else { None }
+}
+
+/// Those of the limit's owner and of the levels above it.
+fn receivers<'a>(account: &'a Account, limit: &'a Limit) -> impl Iterator<Item = &'a String> {
+    let all = account.rules.iter().flat_map(|rules| &rules.alerts);
+    all.filter(|(scope, _)| scope.is_none_or(|scope| scope >= limit.scope)).map(|(_, receiver)| receiver)
+}
+
+fn name_of(bucket: &Bucket, period: Period, level: Level, receiver: &str) -> String {
+    format!("{} {} {} {level} {receiver}", bucket.key, bucket.limit.amount, period.start)
 }
 
 fn highest_reached(limit: &Limit, remaining: i64) -> Option<u8> {

@@ -349,7 +349,7 @@ impl Quotas {
         }
         for entry in reservation.warnings() {
             let limit = &entry.bucket.limit;
-            self.alerts.warn(&entry.bucket, entry.remaining, request.limits, principal, micros_of(request.id));
+            self.alerts.watch(&entry.bucket, entry.remaining, request.limits, principal, micros_of(request.id));
             self.metrics.noticed("warning", limit.dimension.as_str());
             if self.metrics.may_say(&entry.bucket.key) {
                 tracing::warn!(key = %principal.name, scope = %limit.scope, limit = %limit.dimension, remaining = entry.remaining, amount = limit.amount, "a limit's warning threshold is reached");

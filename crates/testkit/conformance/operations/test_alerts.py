@@ -82,7 +82,7 @@ def test_budgets_tell_each_receiver_what_its_filter_passes_once(server: Server, 
         server.start("--config", server.write("server.yaml", config))
 
         ann = world.token({"sub": "00u1", "email": "ann@example.org"})
-        spend(server, ann)
+        served = [server.chat(ann, "acme/alpha").status_code for _ in range(12)].count(200)
         own = [f"The daily budget of ann@example.org in workspace lab has {event}" for event in ("reached 50%", "run out")]
         until(lambda: sorted(mailbox.subjects("ann@example.org")) == own)
         assert (world.cards, world.pages) == ([], []), "their filters leave out people"
@@ -91,6 +91,10 @@ def test_budgets_tell_each_receiver_what_its_filter_passes_once(server: Server, 
 
         # A client can choose any name for its end user.
         key = server.new_key("--workspace", "lab")
+        # Of thresholds that are passed within a second, only the highest is announced.
+        for _ in range(13 - served):
+            assert server.chat(key, "acme/alpha", user="stranger@example.org").status_code == 200
+        until(lambda: world.cards)
         spend(server, key, user="stranger@example.org")
         spend(server, key, user="other")
         until(lambda: len(world.cards) == 3 and world.pages and len(mailbox.subjects("lea@example.org")) == len(world.events) >= 6)

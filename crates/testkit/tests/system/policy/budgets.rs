@@ -125,6 +125,32 @@ async fn edges_send_each_alert_once_and_sign_it() {
 }
 
 #[tokio::test]
+async fn a_warning_counts_what_was_spent_and_not_what_is_reserved() {
+    let world = World::new();
+    let hook = RawUpstream::bind().await;
+    let edge = world
+        .edge(json!({
+            "providers": { "slack": { "service": "webhook", "base_url": format!("http://{}/services", hook.addr()) } },
+            "workspaces": { "lab": { "limits": [{ "spend_per_day": 0.15, "warn_at": 50 }], "rules": { "alerts": ["slack"] } } },
+        }))
+        .await;
+    let client = edge.key("ann");
+    let spent = async || client.get("/v1/key").await.json()["data"]["usage_daily"].as_f64().expect("an amount");
+    assert_eq!(client.post(CHAT, &chat("test/gpt", "Hi")).await.status, 200);
+    assert!(edge.operations("/metrics").await.contains("notice=\"warning\""), "its reservation was beyond the threshold");
+    while spent().await < 0.075 {
+        assert_eq!(client.post(CHAT, &with(chat("test/gpt", "Hi"), json!({ "max_tokens": 100 }))).await.status, 200);
+    }
+
+    let mut call = hook.accept().await;
+    call.respond("200 OK", "connection: close\r\n", "ok").await;
+    let warning: Value = serde_json::from_slice(&call.body).expect("JSON");
+    let remaining = warning["data"]["remaining_usd"].as_f64().expect("an amount");
+    assert!((remaining - (0.15 - spent().await)).abs() < 1e-4, "{warning}");
+    edge.stop().await;
+}
+
+#[tokio::test]
 async fn a_restart_refills_no_end_users_budget_and_the_totals_have_no_names() {
     let world = World::new();
     let directory = world.folder.path().join("ledger");
