@@ -7,6 +7,7 @@
 mod down_providers;
 mod expiring_keys;
 mod formats;
+mod handover;
 mod mail;
 mod memory;
 mod notification;

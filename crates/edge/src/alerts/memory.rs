@@ -100,9 +100,7 @@ impl Memory {
             kept.claimant = format!("{:032x}", fastrand::u128(..));
         }
         // What other edges have announced may have ended meanwhile, and begun again.
-        kept.outages.models.retain(|_, incident| incident.is_some());
-        kept.outages.providers.retain(|_, outage| outage.is_ours);
-        kept.outages.fault.take_if(|outage| !outage.is_ours);
+        kept.outages = OpenOutages { problems: std::mem::take(&mut kept.outages.problems), ..kept.outages.announced() };
         Self { file, kept: Mutex::new(kept), changed: Notify::new() }
     }
 
@@ -134,6 +132,17 @@ impl Memory {
             }
             let _ = timeout(SAVE_EVERY, stop.requested()).await;
         }
+    }
+}
+
+impl OpenOutages {
+    /// The outages that this edge has announced, without the problems of its process.
+    pub(super) fn announced(&self) -> Self {
+        let mut own = Self { problems: BTreeMap::new(), ..self.clone() };
+        own.models.retain(|_, incident| incident.is_some());
+        own.providers.retain(|_, outage| outage.is_ours);
+        own.fault.take_if(|outage| !outage.is_ours);
+        own
     }
 }
 

@@ -18,6 +18,7 @@ use tidegate_spec::resource::AlertEvent;
 use tokio::sync::mpsc;
 
 use super::down_providers::{Condition, Seen};
+use super::handover::{Handover, Unresolved};
 use super::memory::{OpenOutages, RegionalOutage};
 use super::notification::{Kind, Notification, digest};
 use super::sender::Sender;
@@ -41,6 +42,7 @@ pub(super) fn start(sender: Arc<Sender>, tasks: &Tasks) {
     };
     until_shutdown(tasks, "outage-alerts", async move {
         let mut unsent = unsent;
+        let handover = Handover::of(&announcer.sender.shared);
         loop {
             tokio::time::sleep(EVERY).await;
             if !announcer.sender.shared.state.load().config.defaults.outage_alerts.is_empty() {
@@ -48,6 +50,9 @@ pub(super) fn start(sender: Arc<Sender>, tasks: &Tasks) {
                     announcer.enqueue(&receiver, notification);
                 }
                 announcer.look().await;
+            }
+            if let Some(handover) = &handover {
+                announcer.hand_over(handover).await;
             }
         }
     });
@@ -102,6 +107,29 @@ impl Announcer {
         self.announce_problems();
         if self.sender.memory.read(|kept| kept.outages != self.open) {
             self.sender.memory.change(|kept| kept.outages = self.open.clone());
+        }
+    }
+
+    /// Also takes over from an edge that is gone.
+    async fn hand_over(&mut self, handover: &Handover) {
+        if self.sender.shared.state.load().services.is_empty() {
+            return;
+        }
+        let Unresolved { budgets, outages, outbox } = match handover.exchange(&self.sender.memory).await {
+            Ok(Some(unresolved)) => unresolved,
+            Ok(None) => return,
+            // The quota store reports a Redis that fails.
+            Err(error) => return tracing::debug!(error, "open alerts were not shared"),
+        };
+        self.open.models.extend(outages.models);
+        self.open.providers.extend(outages.providers);
+        self.open.fault = outages.fault.or(self.open.fault.take());
+        self.sender.memory.change(|kept| {
+            kept.budgets.extend(budgets);
+            kept.outages = self.open.clone();
+        });
+        for (receiver, notification) in outbox {
+            self.send(vec![receiver], &notification);
         }
     }
 

@@ -151,6 +151,40 @@ async fn a_warning_counts_what_was_spent_and_not_what_is_reserved() {
 }
 
 #[tokio::test]
+async fn another_edge_resolves_the_incident_of_one_that_was_replaced() {
+    let world = World::new();
+    let redis = Redis::start();
+    let pager = RawUpstream::bind().await;
+    let routing_key = world.folder.path().join("routing-key");
+    std::fs::write(&routing_key, "of-the-service").expect("a file");
+    let with_budget = |amount: f64| {
+        let credentials = [format!("file:{}", routing_key.display())];
+        json!({
+            "quota": { "redis": { "address": format!("127.0.0.1:{}", redis.port), "call_timeout": "5s", "connect_timeout": "5s" } },
+            "providers": { "pager": { "service": "pagerduty", "base_url": format!("http://{}/v2", pager.addr()), "credentials": credentials } },
+            "workspaces": { "lab": { "limits": [{ "spend_per_day": amount }], "rules": { "alerts": ["pager"] } } },
+        })
+    };
+    let next_event = async || {
+        let mut call = pager.accept().await;
+        call.respond("202 Accepted", "connection: close\r\n", "{}").await;
+        serde_json::from_slice::<Value>(&call.body).expect("JSON")
+    };
+    let first = world.edge(with_budget(0.15)).await;
+    until_spent(&first.key("ann"), &chat("test/gpt", "Hi")).await;
+    let trigger = next_event().await;
+    until(async || redis.ask("EXISTS q:{alerts}:unresolved").contains('1').then_some(())).await;
+    first.stop().await;
+
+    let second = world.edge(with_budget(15.0)).await;
+    // In place of waiting until it expires.
+    assert_eq!(redis.ask(r#"EVAL "return redis.call('DEL', unpack(redis.call('KEYS', 'q:{alerts}:alive:*')))" 0"#), ":1");
+    let resolve = next_event().await;
+    assert_eq!((&resolve["event_action"], &resolve["dedup_key"]), (&json!("resolve"), &trigger["dedup_key"]));
+    second.stop().await;
+}
+
+#[tokio::test]
 async fn a_restart_refills_no_end_users_budget_and_the_totals_have_no_names() {
     let world = World::new();
     let directory = world.folder.path().join("ledger");
