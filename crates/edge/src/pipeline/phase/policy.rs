@@ -90,12 +90,16 @@ fn main_model<'a>(call: &'a Call, state: &'a RoutingState) -> Result<Option<&'a 
     }
 }
 
-/// Appends the configured fallbacks of the first model, as far as the key may use them.
+/// Appends the configured fallbacks of the first model, as far as the key may use them. A list that has the requested name allows them.
 fn add_fallbacks(models: &mut Models, policy: &mut EffectivePolicy, state: &RoutingState) {
     let of_first = state.config.policies.fallbacks.iter().find(|(slug, _)| **slug == *state.model(models[0]).slug);
-    for model in of_first.into_iter().flat_map(|(_, slugs)| slugs).filter_map(|slug| state.snapshot.model(slug)) {
-        if !models.contains(&model) && policy.may_get(state, model) && state.model(model).serves(Task::Converse) {
-            policy.names.pass_on(models[0], model);
+    let requested = policy.names.get(models[0]).cloned();
+    for slug in of_first.into_iter().flat_map(|(_, slugs)| slugs) {
+        let Some(model) = state.snapshot.model(slug) else { continue };
+        let is_allowed =
+            policy.may_get(state, model) || policy.restrictions.allows(&state.snapshot, model, requested.as_deref().unwrap_or_default());
+        if is_allowed && !models.contains(&model) && state.model(model).serves(Task::Converse) {
+            policy.names.set(model, requested.clone().or_else(|| state.given_name(slug)));
             models.push(model);
         }
     }

@@ -104,6 +104,34 @@ async fn the_budget_of_a_model_binds_under_its_names_and_that_of_a_name_at_its_f
 }
 
 #[tokio::test]
+async fn a_name_has_the_fallbacks_of_its_model_unless_another_list_forbids_them() {
+    let world = World::new();
+    let more = |of_workspace: Value| {
+        json!({
+            "names": { "company/big": { "model": "test/gpt" } },
+            "models": { "test/chat": { "fallbacks": ["company/big"] } },
+            "workspaces": { "lab": of_workspace },
+            "keys": {
+                "ann": { "allowed_models": [FAST] },
+                "bob": { "allowed_models": ["test/chat"] },
+                "eve": { "limits": [{ "spend_per_day": 0.15, "model": "company/big" }] },
+            },
+        })
+    };
+    world.sims["chat"].set_fault(Some(Fault::Status { status: 500, retry_after: None }));
+    let edge = world.edge(pointing_at("test/chat", more(json!({})))).await;
+    assert_eq!(served(&edge, "ann", FAST).await, "test/gpt");
+    assert_eq!(served(&edge, "ann", "test/gpt").await, "403");
+    assert_ne!(served(&edge, "bob", FAST).await, "test/gpt", "his list has the model, and not the name");
+    until(async || (served(&edge, "eve", "test/chat").await != "test/gpt").then_some(())).await;
+    assert_eq!(served(&edge, "eve", "company/big").await, "402", "the fallback has spent the budget of its name");
+
+    edge.0.reload(world.config(pointing_at("test/chat", more(json!({ "allowed_models": ["test/chat"] })))).mesh).unwrap();
+    assert_ne!(served(&edge, "ann", FAST).await, "test/gpt");
+    edge.stop().await;
+}
+
+#[tokio::test]
 async fn usage_has_the_name_beside_the_model_and_a_credential_only_for_what_was_served() {
     let world = World::new();
     let edge = world.edge(pointing_at("test/chat", json!({ "classes": { "any": { "models": ["test/chat"] } } }))).await;
