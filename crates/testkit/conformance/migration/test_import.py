@@ -174,7 +174,19 @@ def test_a_bedrock_guardrail_and_a_spent_model_budget_are_not_lost(world):
     )
     result, report = world.imported(config, [row("a", model_max_budget={"chat": 5}, model_spend={"chat": 3.5})])
     assert "todo: `guardrailConfig`" in report
-    assert result["keys"]["a"]["limits"] == [{"spend_total": "1.5", "model": result["endpoints"][0]["model"]}]
+    assert result["keys"]["a"]["limits"] == [{"spend_total": "1.5", "models": ["chat", result["endpoints"][0]["model"]]}]
+
+
+def test_restrictions_and_budgets_follow_a_name_that_is_moved_after_the_import(world):
+    rows = [row("restricted", models=["claude"]), row("spent", model_max_budget={"claude": 5}, model_spend={"claude": 5})]
+    result, _ = world.imported(rows=rows)
+    [old] = [slug for slug, model in result["models"].items() if "claude" in model.get("aliases", [])]
+    result["models"][old] = {}
+    result["names"] = {"claude": {"model": "team/llama"}}
+    world.result.write_text(yaml.safe_dump(result))
+    with serving(world.result, world.environment) as url:
+        assert [chat(url, "sk-restricted", model).status for model in ["claude", "team/llama"]] == [200, 403]
+        assert [chat(url, "sk-spent", "claude").status for _ in range(2)][-1] == 402
 
 
 def test_the_spend_of_the_present_period_is_carried_over(world):
@@ -299,8 +311,8 @@ def test_keys_keep_their_expiry_state_models_and_budgets(world):
         [{"spend_per_day": "5"}],
     ]
     assert result["keys"]["per-model"]["limits"] == [
-        {"spend_per_week": "1.5", "model": "openai/gpt-4o"},
-        {"tokens_per_minute": 9, "model": "anthropic/claude-sonnet-4.6"},
+        {"spend_per_week": "1.5", "models": ["gpt-4", "gpt-4o", "openai/gpt-4o"]},
+        {"tokens_per_minute": 9, "models": ["anthropic/claude-sonnet-4.6", "claude"]},
     ]
     with serving(world.result, world.environment) as url:
         for name, models, statuses in [

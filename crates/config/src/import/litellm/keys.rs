@@ -188,7 +188,7 @@ impl<'a> Keys<'a> {
             "organisation": organisation,
             "workspace": workspace,
             "allowed_models": allowed,
-            "limits": limits.entries(),
+            "limits": limits.entries(self.models),
             "rules": rules,
         }))
     }
@@ -205,7 +205,9 @@ impl<'a> Keys<'a> {
     }
 
     fn default_organisation(&mut self) -> String {
-        self.organisations.entry(DEFAULT_ORGANISATION).or_insert_with(|| without_empty(json!({ "limits": self.global.entries() })));
+        self.organisations
+            .entry(DEFAULT_ORGANISATION)
+            .or_insert_with(|| without_empty(json!({ "limits": self.global.entries(self.models) })));
         DEFAULT_ORGANISATION.to_owned()
     }
 
@@ -219,7 +221,7 @@ impl<'a> Keys<'a> {
             let name = label(own, &["organization_alias", "organization_id"]).unwrap_or_else(|| "organization".to_owned());
             numbered(&name, |name| name == DEFAULT_ORGANISATION || self.organisations.contains_key(name))
         });
-        self.organisations.entry(name.as_str()).or_insert_with(|| without_empty(json!({ "limits": limits.entries() })));
+        self.organisations.entry(name.as_str()).or_insert_with(|| without_empty(json!({ "limits": limits.entries(self.models) })));
         name.clone()
     }
 
@@ -234,7 +236,7 @@ impl<'a> Keys<'a> {
             let name = label(&row[table], &labels).unwrap_or_else(|| table.to_owned());
             numbered(&if table == "user" { format!("user-{name}") } else { name }, |name| self.workspaces.contains_key(name))
         });
-        let entry = || without_empty(json!({ "organisation": organisation, "limits": limits.entries() }));
+        let entry = || without_empty(json!({ "organisation": organisation, "limits": limits.entries(self.models) }));
         if self.workspaces.entry(name.as_str()).or_insert_with(entry)["organisation"] != organisation {
             problems.push(format!("its {table} has keys in several organizations"));
             return None;
@@ -254,12 +256,12 @@ impl<'a> Keys<'a> {
             }
             let is_barred = owner == "user" && *list == row["user"]["models"] && items.contains(&"no-default-models");
             let permitted = items.into_iter().filter(|_| !is_barred).flat_map(|item| self.models.permitted_by(item));
-            allowed = Some(permitted.filter(|slug| allowed.as_ref().is_none_or(|so_far| so_far.contains(slug))).collect());
+            allowed = Some(permitted.filter(|name| allowed.as_ref().is_none_or(|so_far| so_far.contains(name))).collect());
         }
         if allowed.as_ref().is_some_and(BTreeSet::is_empty) {
             problems.push("none of its models was imported".to_owned());
         }
-        allowed.unwrap_or_default()
+        allowed.into_iter().flatten().flat_map(|name| self.models.allowing(name)).collect()
     }
 }
 

@@ -1,6 +1,6 @@
 //! The rate limits and budgets in a row of LiteLLM's database.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
@@ -91,13 +91,16 @@ impl ImportedLimits {
     }
 
     /// The items of `limits`. An amount of 0 is no valid limit; see [`ImportedLimits::admits_nothing`].
-    pub(super) fn entries(&self) -> Vec<Value> {
+    pub(super) fn entries(&self, models: &Models) -> Vec<Value> {
         let dollars =
             |micro: u64| format!("{}.{:06}", micro / 1_000_000, micro % 1_000_000).trim_end_matches('0').trim_end_matches('.').to_owned();
         let entries = self.0.iter().filter(|(_, amount)| amount.limit > 0).map(|((name, model), Amount { limit, spent })| {
             let limit = if name.starts_with("spend") { json!(dollars(*limit)) } else { json!(limit) };
             let (spent, until) = spent.as_ref().map(|(spent, until)| (dollars(*spent), until)).unzip();
-            without_empty(json!({ *name: limit, "model": model, "already_spent": spent, "already_spent_until": until }))
+            // The slug binds under all names, and the names keep the limit when one is moved.
+            let covered: BTreeSet<&str> = model.iter().flat_map(|slug| models.all_names_of(slug)).collect();
+            let (model, group) = if covered.len() > 1 { (None, Some(covered)) } else { (model.as_ref(), None) };
+            without_empty(json!({ *name: limit, "model": model, "models": group, "already_spent": spent, "already_spent_until": until }))
         });
         entries.collect()
     }

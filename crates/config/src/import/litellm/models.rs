@@ -99,10 +99,26 @@ impl Models {
         self.groups.get(self.aliases.get(name).map_or(name, String::as_str)).map(|group| group.slug.as_str())
     }
 
-    /// The slugs that an item of a key's `models` permits: a name, a pattern or an access group.
+    /// The `model_name`s that an item of a key's `models` permits: a name, a pattern or an access group.
     pub(super) fn permitted_by<'s>(&'s self, item: &'s str) -> impl Iterator<Item = &'s str> {
         let groups = self.groups.iter().filter(move |(name, group)| matches_pattern(item, name) || group.access_groups.contains(item));
-        groups.map(|(_, group)| group.slug.as_str()).chain(self.slug(item))
+        groups.map(|(name, _)| name.as_str()).chain(self.aliases.get(item).map(String::as_str))
+    }
+
+    /// What allows a `model_name` and its aliases. These are the names themselves, so that a restriction follows when one is moved.
+    pub(super) fn allowing<'s>(&'s self, name: &'s str) -> Vec<&'s str> {
+        if self.slug(name) == Some(name) { vec![name] } else { self.names_of(name).collect() }
+    }
+
+    /// A slug, its `model_name` and the aliases of that.
+    pub(super) fn all_names_of<'s>(&'s self, slug: &'s str) -> impl Iterator<Item = &'s str> {
+        self.groups.iter().filter(move |(_, group)| group.slug == slug).flat_map(|(name, _)| self.names_of(name)).chain([slug])
+    }
+
+    /// A `model_name` and its aliases.
+    fn names_of<'s>(&'s self, name: &'s str) -> impl Iterator<Item = &'s str> {
+        let aliases = self.aliases.iter().filter(move |(_, meant)| *meant == name);
+        std::iter::once(name).chain(aliases.map(|(alias, _)| alias.as_str()))
     }
 
     /// Makes `alias` another name of `name`.
@@ -124,9 +140,8 @@ impl Models {
     /// The section `models`.
     pub(super) fn entries(&self) -> Map<String, Value> {
         let entries = self.groups.iter().map(|(name, Group { slug, fallbacks, output_modalities, default_parameters, .. })| {
-            let others = self.aliases.iter().filter(|(_, meant)| *meant == name).map(|(alias, _)| alias);
-            let names: Vec<&String> = std::iter::once(name).chain(others).collect();
-            let aliases: Vec<&&String> = names.iter().filter(|alias| **alias != slug).collect();
+            let names: Vec<&str> = self.names_of(name).collect();
+            let aliases: Vec<&&str> = names.iter().filter(|alias| **alias != slug).collect();
             let entry = json!({
                 "aliases": aliases,
                 "listed_as": (!aliases.is_empty()).then_some(&names),
