@@ -37,7 +37,12 @@ impl Validator<'_> {
         let mut extra_roots = Vec::new();
         for (index, path) in raw.extra_roots.iter().enumerate() {
             let place = place.get("extra_roots").item(index);
-            extra_roots.extend(self.ca_file(path, place).inspect(|path| self.file_exists(path, place)));
+            let Some(path) = self.ca_file(path, place) else { continue };
+            self.file_exists(&path, place);
+            // A check may run where the file is not. For an edge with its own file, that was an error.
+            if path.is_file() || !matches!(self.files, Files::Any) {
+                extra_roots.push(path);
+            }
         }
         if raw.only_extra_roots && raw.extra_roots.is_empty() {
             self.error(place, "no CA would be trusted", "list PEM files under `extra_roots`");
@@ -51,7 +56,8 @@ impl Validator<'_> {
 
         let files = raw.certificate().filter(|files| self.is_usable_certificate(slug, files, place));
         let (cert, key) = files.map(|files| (files.cert, files.key)).unzip();
-        ProviderTls { extra_roots, only_extra_roots: raw.only_extra_roots && !matches!(self.files, Files::Unread), cert, key }
+        let is_only_checked = matches!(self.files, Files::Unread | Files::Any) && extra_roots.is_empty();
+        ProviderTls { extra_roots, only_extra_roots: raw.only_extra_roots && !is_only_checked, cert, key }
     }
 
     fn is_usable_certificate(&mut self, slug: &str, files: &CertificateFiles, place: Place<'_>) -> bool {

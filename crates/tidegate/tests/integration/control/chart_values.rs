@@ -111,6 +111,20 @@ fn check_and_diff_find_each_typo_at_its_place() {
 }
 
 #[test]
+fn a_private_ca_that_only_edges_have_fails_no_check() {
+    let release = Release::install();
+    let provider =
+        "{ base_url: 'https://apim.test', credentials: [none], tls: { extra_roots: [/run/secrets/ca/ca.crt], only_extra_roots: true } }";
+    let values = format!("mesh: {{ providers: {{ internal: {provider} }} }}");
+    let (code, out, err) = release.diff(&[VALUES, &values]);
+    assert!(code == 1 && out.contains("+ provider internal"), "{out}{err}");
+
+    let own_file = write(release.directory.path(), "edge.yaml", &format!("providers: {{ internal: {provider} }}"));
+    let strict = release.node.run(&["check", "--strict", own_file.to_str().unwrap()]);
+    assert!(!strict.status.success() && String::from_utf8_lossy(&strict.stderr).contains("ca.crt is not there"));
+}
+
+#[test]
 fn diff_shows_what_the_release_would_do() {
     let release = Release::install();
     release.node.good(&["keys", "create", "--name", "by-hand"]);
