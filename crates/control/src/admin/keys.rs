@@ -228,10 +228,18 @@ pub(super) async fn edit(admin: Admin, Path(path): Path<KeyPath>, Write(context,
     let state = admin.read(context.consistency).await?;
     let (key, _) = present(&state, &path.id)?;
     admin.reject_permissive_policy(&key.policy, policy.as_deref().unwrap_or_default())?;
-    let organisation = body.organisation.map(|name| named_organisation(&state, name));
+    let workspace = body.workspace.as_ref().unwrap_or(&key.workspace);
+    let had_owner = !key.organisation.is_empty() || !key.workspace.is_empty();
+    // As for a new key, only `none` leaves it without an owner.
+    let organisation = if had_owner && workspace.is_empty() && body.organisation.as_ref().unwrap_or(&key.organisation).is_empty() {
+        let role = if key.role() == KeyRole::Management { Role::Management } else { Role::default() };
+        Some(only_organisation(&state, role)?)
+    } else {
+        body.organisation.map(|name| named_organisation(&state, name))
+    };
     let edited = Key {
         organisation: organisation.clone().unwrap_or_else(|| key.organisation.clone()),
-        workspace: body.workspace.clone().unwrap_or_else(|| key.workspace.clone()),
+        workspace: workspace.clone(),
         policy: policy.clone().unwrap_or_else(|| key.policy.clone()),
         ..key.clone()
     };

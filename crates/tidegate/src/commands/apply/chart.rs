@@ -65,7 +65,13 @@ pub(super) fn diff(args: &DiffArgs, output: &mut Output) -> anyhow::Result<ExitC
         let Some(planned) = super::plan(&declared, &client, &request, output)? else { return invalid };
         plan = planned;
     }
-    let keys = KeyPlan::of(&values, &source, &client)?;
+    let keys = match KeyPlan::of(&values, &source, &client) {
+        Ok(keys) => keys,
+        Err(error) => {
+            output.bad("error", format_args!("{error:#}"));
+            return invalid;
+        }
+    };
     let report = check_keys(&values, &keys.changes, stored, &plan)?;
     show_problems(&report, output);
     if report.has_errors() {

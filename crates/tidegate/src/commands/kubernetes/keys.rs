@@ -119,7 +119,7 @@ impl KeyPass<'_> {
             let reason = self.reason.or(format!("tidegate kubernetes keys: {name}"));
             let mut key = ManagedKey { control: self.control, name, reason, record, source: source.as_deref(), changes: Vec::new() };
             let warning = key.revoke_earlier(&cluster).and_then(|()| match declared.remove(name) {
-                Some(spec) => self.declare(&mut key, spec.unwrap_or_default(), &cluster, unstored),
+                Some(spec) => self.declare(&mut key, spec, &cluster, unstored),
                 None => self.retire(&mut key, &cluster),
             });
             outcome.has_changed_keys |= !key.changes.is_empty();
@@ -143,10 +143,11 @@ impl KeyPass<'_> {
     fn declare(
         &self,
         key: &mut ManagedKey<'_>,
-        spec: KeySpec,
+        spec: Option<KeySpec>,
         cluster: &Lineage,
         unstored: &mut Unstored,
     ) -> anyhow::Result<Option<String>> {
+        let spec = KeySpec::or_empty(spec, &key.record.applied)?;
         let name = self.secret_name(key.name);
         let rotation = spec.rotation();
         let settings = Settings::from(spec);

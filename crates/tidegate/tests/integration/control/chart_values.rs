@@ -125,6 +125,18 @@ fn a_private_ca_that_only_edges_have_fails_no_check() {
 }
 
 #[test]
+fn neither_null_nor_the_loss_of_its_workspace_frees_a_key_from_its_owners() {
+    let release = Release::install();
+    let (code, _, err) = release.diff(&[VALUES, "keys: { app: null }"]);
+    assert!(code == 2 && err.contains("the key `app`: it is null"), "{err}");
+
+    release.apply(&json!({ "app": {} }));
+    let keys = release.node.json(&["keys", "list"]);
+    let app = keys["keys"].as_array().unwrap().iter().find(|key| key["name"] == "app").unwrap();
+    assert_eq!((&app["organisation"], &app["workspace"]), (&json!("acme"), &Value::Null));
+}
+
+#[test]
 fn diff_shows_what_the_release_would_do() {
     let release = Release::install();
     release.node.good(&["keys", "create", "--name", "by-hand"]);

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use anyhow::Context;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use tidegate_admin::api::{KeySpec as StoredKey, KeyView};
@@ -50,8 +51,10 @@ impl KeyPlan {
 
         let mut changes = Vec::new();
         for (name, spec) in &values.keys {
-            let spec = Option::<KeySpec>::deserialize(spec)?.unwrap_or_default();
-            changes.extend(change(name, spec, stored.remove(name).as_ref(), values.declare.force_conflicts));
+            let key = stored.remove(name);
+            let applied = key.as_ref().and_then(|key| key.declaration.as_ref()).map(|declaration| Settings(declaration.settings.clone()));
+            let spec = KeySpec::or_empty(Option::deserialize(spec)?, &applied.unwrap_or_default());
+            changes.extend(change(name, spec.with_context(|| format!("the key `{name}`"))?, key.as_ref(), values.declare.force_conflicts));
         }
         for (name, key) in stored {
             if values.declare.prune || !key.disabled {

@@ -21,6 +21,17 @@ pub(super) struct KeySpec {
 }
 
 impl KeySpec {
+    /// Null is a key without settings. It is also Helm's way to remove an entry, so it must not free a key from those that it has.
+    pub(super) fn or_empty(declared: Option<Self>, applied: &Settings) -> anyhow::Result<Self> {
+        // The control plane may have chosen the organization.
+        let has_settings = applied.0.iter().any(|(field, value)| field != "organisation" && !value.is_null());
+        anyhow::ensure!(
+            declared.is_some() || !has_settings,
+            "it is null, which would remove its workspace and policy: delete the entry from the file that has it, or write `{{}}`"
+        );
+        Ok(declared.unwrap_or_default())
+    }
+
     pub(super) fn rotation(&self) -> Rotation {
         Rotation::new(self.rotation.as_ref(), self.overlap_seconds)
     }
