@@ -80,6 +80,16 @@ pub fn source(fullname: &str) -> String {
     format!("{SOURCE_PREFIX}{fullname}")
 }
 
+/// What the keys of `ApiKey` resources record as their source. It has what the names of control nodes begin with, which are unique in a mesh.
+pub fn source_of_team_keys(region: &str, fullname: &str) -> String {
+    format!("ApiKey resources of {region}-{fullname}")
+}
+
+/// The name prefix of the release with this source.
+pub fn fullname_of(source: &str) -> &str {
+    source.strip_prefix(SOURCE_PREFIX).unwrap_or(source)
+}
+
 /// Whether a recorded source is a release.
 pub fn is_source(source: &str) -> bool {
     source.starts_with(SOURCE_PREFIX)
@@ -188,6 +198,18 @@ impl ChartValues {
     /// Whether `mesh` has anything.
     pub fn has_mesh(&self) -> bool {
         !self.mesh.entries().is_empty()
+    }
+
+    pub fn region(&self) -> Option<&str> {
+        self.tree.get("region")?.text()
+    }
+
+    /// The workspace of each namespace of `teamKeys`. `None` unless that is enabled.
+    pub fn bindings(&self) -> Option<BTreeMap<&str, &str>> {
+        let team_keys = self.tree.get("teamKeys")?;
+        let bindings = team_keys.get("namespaces").map_or(&[][..], Node::entries);
+        let is_enabled = team_keys.get("enabled").is_some_and(|enabled| as_written(enabled) == true);
+        is_enabled.then(|| bindings.iter().filter_map(|binding| Some((&*binding.key, binding.node.text()?))).collect())
     }
 
     /// Validates `mesh` as the file that it becomes.

@@ -62,8 +62,7 @@ pub(super) fn run(args: &TeamKeysArgs, output: &mut Output) -> anyhow::Result<Ex
         plane: ControlPlane { timeout: 0, ..args.plane.clone() },
         server: ApiServer::of(&args.cluster, API_TIMEOUT)?,
         workspaces: args.bind.iter().cloned().collect(),
-        // As the names of control nodes begin, which are unique in a mesh.
-        source: format!("ApiKey resources of {}-{}", args.region, args.cluster.name),
+        source: tidegate_config::chart::source_of_team_keys(&args.region, &args.cluster.name),
         manager: format!("{}/{}", args.cluster.namespace, args.cluster.name),
         seen: BTreeMap::new(),
         resync_at: Instant::now(),

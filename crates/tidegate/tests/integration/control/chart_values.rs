@@ -137,6 +137,21 @@ fn neither_null_nor_the_loss_of_its_workspace_frees_a_key_from_its_owners() {
 }
 
 #[test]
+fn diff_shows_what_a_binding_does_to_the_keys_of_teams() {
+    let release = Release::install();
+    let declaration = json!({ "source": "ApiKey resources of eu-gateway" });
+    let key = json!({ "name": "search-prod/indexer", "workspace": "search", "declaration": declaration, "reason": "a test" }).to_string();
+    let url = format!("http://{}/admin/v1/keys", release.node.admin);
+    curl(&[&url, "--oauth2-bearer", &release.node.token(), "--json", &key]).expect(201);
+    let bound = |namespaces: &str| format!("region: eu\nteamKeys: {{ enabled: true, namespaces: {{ {namespaces} }} }}");
+
+    assert_eq!(release.diff(&[VALUES, &bound("search-prod: search")]).0, 0);
+    let moved = release.changes(&[VALUES, &bound("search-prod: spare")]);
+    assert_eq!(moved, "~ key search-prod/indexer\n    workspace: \"search\" -> \"spare\"\n");
+    assert_eq!(release.changes(&[VALUES, &bound("")]), "- key search-prod/indexer, which is disabled\n");
+}
+
+#[test]
 fn diff_shows_what_the_release_would_do() {
     let release = Release::install();
     release.node.good(&["keys", "create", "--name", "by-hand"]);

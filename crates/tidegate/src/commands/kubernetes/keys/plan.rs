@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 
 use anyhow::Context;
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 use tidegate_admin::api::{KeySpec as StoredKey, KeyView};
-use tidegate_config::chart::ChartValues;
+use tidegate_config::chart::{self, ChartValues};
 
 use super::settings::{KeySpec, Settings};
 use crate::admin_client::AdminClient;
 
-/// What happens to one key of `keys`.
+/// What happens to one key of `keys`, or of an `ApiKey`.
 #[derive(Debug, Serialize)]
 pub(crate) struct KeyChange {
     pub(crate) name: String,
@@ -63,8 +63,29 @@ impl KeyPlan {
                 changes.push(KeyChange { name, action, before, after: Value::Null });
             }
         }
+        changes.extend(of_bindings(values, source, control)?);
         Ok(Self { changes, is_complete })
     }
+}
+
+/// What the bindings of `teamKeys` do to the keys of `ApiKey` resources, which are named `NAMESPACE/NAME`.
+fn of_bindings(values: &ChartValues, source: &str, control: &AdminClient) -> anyhow::Result<Vec<KeyChange>> {
+    let (Some(bindings), Some(region)) = (values.bindings(), values.region()) else { return Ok(Vec::new()) };
+    let source = chart::source_of_team_keys(region, chart::fullname_of(source));
+    let mut changes = Vec::new();
+    for KeyView { key, .. } in super::list(control, &|view| view.key.declaration.as_ref().is_some_and(|own| own.source == source))? {
+        let is_suspended = key.declaration.is_some_and(|declaration| declaration.suspended);
+        let before = json!({ "workspace": key.workspace, "disabled": is_suspended });
+        let (action, after) = match bindings.get(key.name.split('/').next().unwrap_or_default()) {
+            Some(workspace) => (KeyAction::Update, json!({ "workspace": workspace, "disabled": false })),
+            None if key.disabled => continue,
+            None => (KeyAction::Disable, Value::Null),
+        };
+        if before != after {
+            changes.push(KeyChange { name: key.name, action, before, after });
+        }
+    }
+    Ok(changes)
 }
 
 /// As `ManagedKey::update` decides it: an operator's edit stays, unless its field has changed in the values too.
