@@ -309,6 +309,9 @@ pub(super) async fn rotate(admin: Admin, Path(path): Path<KeyPath>, Write(contex
 
     let overlap = body.overlap_seconds.unwrap_or(Rotate::OVERLAP_SECONDS);
     let now = admin.parts.clock.unix_seconds();
+    if body.undo && !key.secrets.iter().any(|earlier| earlier.digest == secret.digest && earlier.expires_at > now) {
+        return Err(AdminError::new(StatusCode::CONFLICT, "conflict", "`key` no longer works, so the rotation cannot be taken back"));
+    }
     let lifetime = KeyLifetime::of(&state);
     let expires_at = lifetime.of_rotation(&key, body.expires_at, now)?;
     let is_changed = expires_at != key.expires_at;

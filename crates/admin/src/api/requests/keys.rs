@@ -73,6 +73,9 @@ pub struct Rotate {
     #[schemars(with = "Option<String>")]
     #[serde(default, serialize_with = "expose_any")]
     pub key: Option<SecretString>,
+    /// Takes a rotation back: `key` must be a secret that still works. Otherwise the response is 409.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub undo: bool,
     /// The new expiry of the key in Unix seconds; 0 is never. Default: the present one, within `defaults.max_key_lifetime`.
     pub expires_at: Option<u64>,
     #[serde(default)]

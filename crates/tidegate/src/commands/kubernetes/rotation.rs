@@ -12,7 +12,7 @@ use tidegate_runtime::Clock;
 use tidegate_runtime::api_key::{ApiKey, KeyEnv, RANDOM_BYTES};
 
 use super::api::{ApiServer, Content, Secret};
-use crate::admin_client::{AdminClient, encode, if_found};
+use crate::admin_client::{AdminClient, encode, if_found, is_conflict};
 
 /// The declared `rotation` of a key, and how long a secret outlives its replacement.
 #[derive(Debug, Clone, Default)]
@@ -51,16 +51,39 @@ impl Rotation {
 
     /// Replaces the secret of the key `id`, and returns the Secret's new content.
     pub(super) fn run(&self, id: &str, secret: Secret, server: &ApiServer, control: &AdminClient, reason: &str) -> anyhow::Result<Content> {
-        let staged = StagedKey::of(id, secret, server)?;
-        let body = Rotate {
-            key: Some(staged.text.expose().into()),
-            overlap_seconds: self.overlap_seconds,
-            expires_at: max_key_lifetime(control)?.map(|seconds| Clock::start().unix_seconds().saturating_add(seconds)),
-            reason: reason.to_owned(),
-            ..Rotate::default()
+        let lifetime = max_key_lifetime(control)?;
+        let send = |text: &ApiKey, undo: bool| {
+            let body = Rotate {
+                key: Some(text.expose().into()),
+                undo,
+                overlap_seconds: self.overlap_seconds,
+                expires_at: lifetime.map(|seconds| Clock::start().unix_seconds().saturating_add(seconds)),
+                reason: reason.to_owned(),
+                ..Rotate::default()
+            };
+            control.send_json::<RotatedKey>(Method::POST, &format!("/keys/{}/rotate", encode(id)), &body)
         };
-        control.send_json::<RotatedKey>(Method::POST, &format!("/keys/{}/rotate", encode(id)), &body)?;
+        if let Some(text) = self.reverted_to(id, &secret.content) {
+            match send(&text, true) {
+                Ok(_) => return StagedKey { secret, text }.promote(self, server),
+                Err(error) if is_conflict(&error) => {}
+                Err(error) => return Err(error),
+            }
+        }
+
+        let staged = StagedKey::of(id, secret, server)?;
+        send(&staged.text, false)?;
         staged.promote(self, server)
+    }
+
+    /// The secret before the last rotation, if the declaration has gone back to that one. A key has two secrets at most, so a new one would end
+    /// that of the pods which have not restarted.
+    fn reverted_to(&self, id: &str, content: &Content) -> Option<ApiKey> {
+        let previous_name = content.get(PREVIOUS_ROTATION).map_or("", String::as_str);
+        if previous_name != self.name || self.overlap_seconds == Some(0) || content.contains_key(NEXT) {
+            return None;
+        }
+        ApiKey::parse(content.get(PREVIOUS)?).ok().filter(|text| text.public_id() == id)
     }
 
     /// What a Secret has of it.
@@ -85,8 +108,14 @@ impl StagedKey {
 
     /// Hands it to the pods, once the control plane has it.
     pub(super) fn promote(mut self, rotation: &Rotation, server: &ApiServer) -> anyhow::Result<Content> {
-        forget(&mut self.secret);
         let mut content = Content::from_iter(rotation.field());
+        if let Some(previous) = key_in(&self.secret.content)
+            && rotation.overlap_seconds != Some(0)
+        {
+            content.insert(PREVIOUS.to_owned(), previous.expose().to_owned());
+            content.insert(PREVIOUS_ROTATION.to_owned(), applied(&self.secret.content).to_owned());
+        }
+        forget(&mut self.secret);
         content.insert("key".to_owned(), self.text.expose().to_owned());
         content.insert("id".to_owned(), self.text.public_id().to_owned());
         Ok(server.write(&self.secret, &content)?.content)
@@ -100,8 +129,9 @@ pub(super) fn applied(content: &Content) -> &str {
 
 /// The next write of the Secret removes what it has of rotations.
 pub(super) fn forget(secret: &mut Secret) {
-    secret.forget(NEXT);
-    secret.forget(ROTATION);
+    for field in [NEXT, ROTATION, PREVIOUS, PREVIOUS_ROTATION] {
+        secret.forget(field);
+    }
 }
 
 pub(super) fn key_in(content: &Content) -> Option<ApiKey> {
@@ -116,3 +146,5 @@ fn max_key_lifetime(control: &AdminClient) -> anyhow::Result<Option<u64>> {
 
 const NEXT: &str = "next";
 const ROTATION: &str = "rotation";
+const PREVIOUS: &str = "previous";
+const PREVIOUS_ROTATION: &str = "previous-rotation";

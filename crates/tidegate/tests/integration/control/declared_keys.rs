@@ -175,14 +175,24 @@ async fn only_a_change_of_rotation_replaces_a_secret_and_the_previous_one_overla
     let second = declare(json!({ "rotation": "2027-01", "workspace": "dev" }));
     assert_eq!(second["id"], first["id"]);
     assert_ne!(second["key"], first["key"]);
-    assert_eq!(Vec::from_iter(second.keys()), ["id", "key", "rotation"]);
+    assert_eq!(Vec::from_iter(second.keys()), ["id", "key", "previous", "previous-rotation", "rotation"]);
     assert_eq!(status(&second).await, 200);
     assert_eq!(status(&first).await, 200, "the overlap");
     assert_eq!(declare(json!({ "rotation": "2027-01", "workspace": "dev" })), second, "a restart rotates nothing");
 
+    let reverted = declare(json!({ "rotation": 1, "workspace": "dev" }));
+    assert_eq!(reverted["key"], first["key"]);
+    assert_eq!(status(&first).await, 200);
+    assert_eq!(status(&second).await, 200, "some pods have restarted");
+
+    node.good(&["keys", "rotate", &first["id"], "--overlap-hours", "0"]);
+    let renewed = declare(json!({ "rotation": "2027-01", "workspace": "dev" }));
+    assert_eq!(status(&renewed).await, 200);
+    assert_eq!(status(&second).await, 401, "a secret that has ended does not come back");
+
     let third = declare(json!({ "workspace": "dev", "overlapSeconds": 0 }));
     assert_eq!(status(&third).await, 200);
-    assert_eq!(status(&second).await, 401);
+    assert_eq!(status(&renewed).await, 401);
 }
 
 #[test]
