@@ -83,6 +83,11 @@ impl Identity {
         self.state.load().token.clone()
     }
 
+    /// Why the last attempt to get a token has failed.
+    pub fn error(&self) -> Option<String> {
+        self.state.load().error.clone()
+    }
+
     /// A valid token. This waits only if there is none.
     pub async fn token(&self, now: u64) -> Result<Arc<Token>, String> {
         let valid = self.state.load().valid_token(now).cloned();
@@ -113,9 +118,11 @@ impl Identity {
     }
 
     async fn renew_if(&self, now: u64, is_needed: impl FnOnce(&State) -> bool) {
+        let at_arrival = self.state.load_full();
         let _alone = self.renewing.acquire().await;
         let before = self.state.load_full();
-        if !is_needed(&before) {
+        // Those who have waited for an attempt share its result, however long it took.
+        if !Arc::ptr_eq(&at_arrival, &before) || !is_needed(&before) {
             return;
         }
         let result = self.request(now).await.map_err(|error| self.without_secret(error));
@@ -178,6 +185,27 @@ mod tests {
             assert_eq!(renew_at, [earliest, latest], "{expires_at}");
         }
         assert!(State::default().after(issued(u64::MAX), 1_000, 0.5).renew_at > u64::MAX / 2);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn those_who_wait_for_a_slow_issuer_share_one_attempt() {
+        let takes = std::time::Duration::from_secs(10);
+        let endpoint = TokenEndpoint::new("login.test".to_owned(), move |_, _| {
+            Box::pin(async move {
+                tokio::time::sleep(takes).await;
+                Err("no response".to_owned())
+            })
+        });
+        let (token_url, client_id, client_secret, scope, audience) = Default::default();
+        let client = crate::OauthClient { token_url, client_id, client_secret, client_auth: crate::ClientAuth::Post, scope, audience };
+        let identity = Identity::with_endpoint("apim", IdentityConfig::Oauth(client), endpoint);
+
+        let began = tokio::time::Instant::now();
+        let (first, later) = tokio::join!(identity.token(1_000), identity.token(1_009));
+        assert!(first.is_err() && later.is_err());
+        assert_eq!(began.elapsed(), takes);
+        assert!(identity.token(1_020).await.is_err());
+        assert_eq!(began.elapsed(), 2 * takes, "a later request asks again");
     }
 
     #[test]

@@ -99,6 +99,8 @@ pub struct BlockedCredential {
     pub provider: String,
     pub credential: String,
     pub reason: String,
+    /// Why the provider's `identity` gets no token, if that is the cause.
+    pub exchange_error: Option<String>,
     /// The time until it is tried again.
     pub again_in_seconds: u64,
 }

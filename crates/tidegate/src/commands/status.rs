@@ -185,7 +185,10 @@ fn problems(edge: &EdgeStatus) -> Vec<String> {
             0 => "the next request tries it again".to_owned(),
             seconds => format!("tried again in {seconds} s, or with the next change of the configuration"),
         };
-        format!("{} rejects the credential `{}`: {what}; {again}", out.provider, out.credential)
+        match &out.exchange_error {
+            Some(error) => format!("there is no token for {}: {error}; {again}", out.provider),
+            None => format!("{} rejects the credential `{}`: {what}; {again}", out.provider, out.credential),
+        }
     }));
     if let Some(plane) = &edge.control_plane {
         let lost = since(plane.lost_since);
@@ -262,6 +265,8 @@ mod tests {
         rejected["credentials_out"] = json!([{ "provider": "acme", "credential": "old", "reason": "key_leaked", "again_in_seconds": 90 }]);
         let lines = super::lines(&read(&rejected));
         assert!(lines[1].contains("acme rejects the credential `old`: it was leaked") && lines[1].contains("90 s"), "{lines:?}");
+        rejected["credentials_out"][0]["exchange_error"] = "it responds with 503".into();
+        assert!(super::problems(&read(&rejected))[0].starts_with("there is no token for acme: it responds with 503;"));
         rejected["files_failing_since"] = 1.into();
         assert!(super::problems(&read(&rejected))[0].contains("file store"));
         rejected["counters"] = json!({ "store": "redis", "answers": false, "refusal": "NOREPLICAS Not enough good replicas" });

@@ -30,6 +30,7 @@ pub(super) async fn status(State(EdgeSource { shared, readiness }): State<EdgeSo
         provider: out.provider.to_owned(),
         credential: out.credential.to_owned(),
         reason: out.reason.as_str().to_owned(),
+        exchange_error: if may_read { state.providers.get(out.provider).and_then(|known| known.identity.as_ref()?.error()) } else { None },
         again_in_seconds: out.again_in.as_secs(),
     });
     let now = shared.clock.unix_seconds();
