@@ -215,11 +215,11 @@ pub struct Listing {
 pub struct KeyAccess {
     /// Its provider preferences.
     pub preferences: Arc<Preferences>,
-    /// Whether it may use a model.
-    pub allows: AllowsModel,
+    /// What it asks for to get a model: the slug, or else one of its names. `None` if it may not use the model.
+    pub name_for: NameFor,
 }
 
-type AllowsModel = Box<dyn Fn(&Snapshot, ModelIndex) -> bool + Send + Sync>;
+type NameFor = Box<dyn Fn(&Snapshot, ModelIndex) -> Option<String> + Send + Sync>;
 
 /// The length of a slot of uptime. Slots are numbered from 1970.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]

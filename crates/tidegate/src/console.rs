@@ -166,7 +166,7 @@ impl Owners {
         let all = levels.fold(Arc::clone(&self.defaults), |above, level| above.with_owner(level));
         KeyAccess {
             preferences: Arc::clone(&all.preferences),
-            allows: Box::new(move |snapshot, model| all.allows_any_name(snapshot, model)),
+            name_for: Box::new(move |snapshot, model| all.usable_names(snapshot, model).first().map(|name| (*name).to_owned())),
         }
     }
 }

@@ -138,7 +138,14 @@ pub(super) async fn load(
 pub(super) fn allowed_models(cx: &Context<'_>, catalog: &Catalog) -> Option<BTreeSet<String>> {
     let access = cx.data.own_access(catalog)?;
     let snapshot = &catalog.snapshot;
-    Some(catalog.models.keys().filter(|slug| snapshot.model(slug).is_some_and(|model| (access.allows)(snapshot, model))).cloned().collect())
+    Some(
+        catalog
+            .models
+            .keys()
+            .filter(|slug| snapshot.model(slug).is_some_and(|model| (access.name_for)(snapshot, model).is_some()))
+            .cloned()
+            .collect(),
+    )
 }
 
 /// The slice that the shelf and the rankings share, so that they share its cache.

@@ -522,11 +522,17 @@ impl Source for Fixture {
     }
 
     fn key_access(&self, _: &str) -> Option<crate::KeyAccess> {
-        Some(crate::KeyAccess { preferences: Arc::default(), allows: Box::new(|_, _| true) })
+        Some(crate::KeyAccess {
+            preferences: Arc::default(),
+            name_for: Box::new(|snapshot, model| Some(snapshot.models()[model.get()].slug().to_owned())),
+        })
     }
 
     fn person_access(&self, _: Option<&str>, _: Option<&str>, _: Option<(&str, usize)>) -> Option<crate::KeyAccess> {
-        Some(crate::KeyAccess { preferences: Arc::default(), allows: Box::new(|_, _| true) })
+        Some(crate::KeyAccess {
+            preferences: Arc::default(),
+            name_for: Box::new(|snapshot, model| Some(snapshot.models()[model.get()].slug().to_owned())),
+        })
     }
 
     fn last_used(&self, ids: Vec<String>) -> BoxFuture<'_, BTreeMap<String, u64>> {

@@ -142,14 +142,19 @@ fn issued(cx: &Context<'_>, title: &str, response: &Value) -> Result<Response> {
     Ok(playground::allow_edge(cx, cx.show(&Page { title: title.to_owned(), body, ..Page::default() })))
 }
 
-/// The newest chat model that the key may use.
+/// The newest chat model that the key may use, by the name that it has to ask for.
 fn example_model(cx: &Context<'_>, id: &str) -> Option<String> {
     let catalog = cx.catalog().ok()?;
     let access = cx.data.key_access(id);
-    let is_usable = |model: &&ModelInfo| {
-        let index =
-            catalog.snapshot.model(&model.slug).filter(|_| model.market == Market::Chat && catalog.offers_of(&model.slug).next().is_some());
-        index.is_some_and(|index| access.as_ref().is_none_or(|access| (access.allows)(&catalog.snapshot, index)))
+    let usable = |model: &ModelInfo| {
+        if model.market != Market::Chat || catalog.offers_of(&model.slug).next().is_none() {
+            return None;
+        }
+        let name = match &access {
+            Some(access) => (access.name_for)(&catalog.snapshot, catalog.snapshot.model(&model.slug)?)?,
+            None => model.slug.clone(),
+        };
+        Some((model.created, name))
     };
-    catalog.models.values().rev().filter(is_usable).max_by_key(|model| model.created).map(|model| model.slug.clone())
+    catalog.models.values().rev().filter_map(usable).max_by_key(|(created, _)| *created).map(|(_, name)| name)
 }

@@ -59,6 +59,10 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     if let Some(offer) = catalog.offers_of(&cx.name).next().filter(|_| is_unlisted) {
         return Ok(cx.redirect(&cx.link_to("/health", offer.provider)));
     }
+    let index = catalog.snapshot.model(&cx.name);
+    if let Some(slug) = index.map(|index| catalog.snapshot.models()[index.get()].slug()).filter(|slug| *slug != cx.name) {
+        return Ok(cx.redirect(&cx.link_to("/models", slug)));
+    }
     let item = shelf::load(cx, &catalog, None, |model, _| model.slug == cx.name).await?.pop();
     let (item, model) = item
         .zip(catalog.models.get(&cx.name))
@@ -88,7 +92,8 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
         endpoints,
         item,
     };
-    let examples = snippets::card(cx, &model.slug, model.market)?;
+    let own_name = cx.data.own_access(&catalog).zip(index).and_then(|(access, index)| (access.name_for)(&catalog.snapshot, index));
+    let examples = snippets::card(cx, own_name.as_deref().unwrap_or(&model.slug), model.market)?;
     let released = (model.created > 0).then(|| format!("Released {}", format::date(model.created.saturating_mul(1_000))));
     cx.respond(&data, None, || Page {
         title: model.name.clone(),
