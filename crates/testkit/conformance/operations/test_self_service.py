@@ -72,6 +72,7 @@ def test_whoami_and_ask_use_the_sign_in(server: Server, world: World) -> None:
     shown = " ".join(server.run("whoami").split())
     assert "API key app" in shown
     assert "Last rejection none" in shown
+    assert "API key app" in " ".join(server.run("whoami", "--url", API).split())
 
 
 @pytest.mark.timeout(120)
@@ -104,3 +105,16 @@ def test_the_console_shows_members_and_holders_of_tokens_what_is_theirs(server: 
 
     start(server, rules={"allowed_addresses": ["192.0.2.0/24"]})
     assert status(of_bob) == 403
+
+
+def test_examples_have_the_name_that_a_key_may_ask_for(server: Server) -> None:
+    config = server.resources("alpha") | {
+        "names": {"company/fast": {"model": "acme/alpha"}},
+        "organisations": {"acme": {"allowed_models": ["company/fast"]}},
+    }
+    server.start("--config", server.write("server.yaml", config))
+    holder = Console()
+    assert holder.submit("/sign-in", secret=server.new_key()).status_code == 303
+    assert holder.client.get("/models/company/fast").headers["location"].endswith("/models/acme/alpha")
+    assert "company/fast" in holder.text("/models/acme/alpha")
+    assert "company/fast" not in server.console().text("/models/acme/alpha")

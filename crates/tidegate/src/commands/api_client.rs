@@ -53,6 +53,8 @@ impl ApiClient {
     /// A token goes only to the gateway that it was issued for.
     pub(super) fn new(args: &ApiArgs, limits: ClientLimits, output: &mut Output) -> anyhow::Result<Self> {
         let url = match &args.url {
+            // As `tidegate login` takes it.
+            Some(url) if url.parse::<http::Uri>().is_ok_and(|uri| uri.path() == "/") => Some(format!("{}/v1", url.trim_end_matches('/'))),
             Some(url) => Some(url.clone()),
             None => args.local.find(LOCAL_API)?.map(|server| server.addresses.api + "/v1"),
         };
