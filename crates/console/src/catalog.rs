@@ -1,6 +1,6 @@
 //! The models, endpoints, prices and teams of one revision of the configuration.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use foldhash::HashMap;
@@ -17,8 +17,11 @@ use crate::access::{Binding, Scope};
 use crate::market::Market;
 
 /// One revision of the configuration.
+#[derive(Clone)]
 pub struct Catalog {
-    pub(crate) snapshot: Snapshot,
+    pub(crate) snapshot: Arc<Snapshot>,
+    /// The slugs of the providers that belong to others than the viewer. They have no offers here.
+    hidden: BTreeSet<String>,
     /// By slug.
     pub(crate) models: BTreeMap<String, ModelInfo>,
     pub(crate) teams: Vec<Team>,
@@ -152,7 +155,8 @@ impl Catalog {
         Self {
             workspaces,
             mappings: HashMap::default(),
-            snapshot,
+            snapshot: Arc::new(snapshot),
+            hidden: BTreeSet::new(),
             models: models.into_iter().map(|model| (model.slug.clone(), model)).collect(),
             teams,
             issuers: Vec::new(),
@@ -186,6 +190,27 @@ impl Catalog {
     #[must_use]
     pub fn with_policies(self, policies: Policies) -> Self {
         Self { policies, ..self }
+    }
+
+    /// Without the providers that belong to another organization, and the models that only they serve.
+    pub(crate) fn seen_by(self: Arc<Self>, organisation: Option<&str>) -> Arc<Self> {
+        let is_foreign = |offer: &Offer<'_>| offer.endpoint.organisation.as_deref().is_some_and(|owner| Some(owner) != organisation);
+        let hidden: BTreeSet<String> = self.offers().filter(is_foreign).map(|offer| offer.provider.to_owned()).collect();
+        if hidden.is_empty() {
+            return self;
+        }
+        let mut models = self.models.clone();
+        models.retain(|slug, _| self.offers_of(slug).next().is_none() || !self.offers_of(slug).all(|offer| is_foreign(&offer)));
+        Arc::new(Self { hidden, models, ..Self::clone(&self) })
+    }
+
+    pub(crate) fn shows(&self, provider: &str) -> bool {
+        !self.hidden.contains(provider)
+    }
+
+    /// The slug and the display name of each.
+    pub(crate) fn providers(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.snapshot.providers().iter().map(|provider| (provider.slug(), provider.name())).filter(|(slug, _)| self.shows(slug))
     }
 
     /// Whether the model stands for an MCP server.
@@ -227,23 +252,23 @@ impl Catalog {
     }
 
     pub(crate) fn offer(&self, endpoint: &str) -> Option<Offer<'_>> {
-        self.by_name.get(endpoint).map(|index| self.offer_at(*index))
+        self.offer_at(*self.by_name.get(endpoint)?)
     }
 
     pub(crate) fn offers(&self) -> impl Iterator<Item = Offer<'_>> {
-        (0..).take(self.prices.len()).map(|index| self.offer_at(EndpointIndex::new(index)))
+        (0..).take(self.prices.len()).filter_map(|index| self.offer_at(EndpointIndex::new(index)))
     }
 
     pub(crate) fn offers_of(&self, model: &str) -> impl Iterator<Item = Offer<'_>> + Clone + use<'_> {
         let indices = self.snapshot.model(model).map_or(&[][..], |model| self.snapshot.endpoints_of(model));
-        indices.iter().map(|index| self.offer_at(*index))
+        indices.iter().filter_map(|index| self.offer_at(*index))
     }
 
-    fn offer_at(&self, index: EndpointIndex) -> Offer<'_> {
+    fn offer_at(&self, index: EndpointIndex) -> Option<Offer<'_>> {
         let endpoint = self.snapshot.endpoint(index);
         let provider = self.snapshot.provider(endpoint.provider());
         let prices = self.prices.get(index.get()).copied().unwrap_or_default();
-        Offer { endpoint, provider: provider.slug(), provider_name: provider.name(), prices }
+        self.shows(provider.slug()).then(|| Offer { endpoint, provider: provider.slug(), provider_name: provider.name(), prices })
     }
 
     /// The display name of a provider, or its slug if it is no longer configured.

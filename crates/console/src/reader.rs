@@ -37,6 +37,8 @@ pub(crate) struct Reader<'a> {
     rights: Rights,
     /// As this viewer may see it.
     health: OnceLock<Arc<Health>>,
+    /// The same, outside the scope of the whole mesh.
+    catalog: OnceLock<Arc<Catalog>>,
     spenders: OnceLock<SpenderLookup>,
 }
 
@@ -49,6 +51,7 @@ impl<'a> Reader<'a> {
             viewer: viewer.clone(),
             scope: scope.clone(),
             health: OnceLock::new(),
+            catalog: OnceLock::new(),
             spenders: OnceLock::new(),
         }
     }
@@ -78,7 +81,14 @@ impl<'a> Reader<'a> {
     }
 
     pub(crate) fn catalog(&self) -> Result<Arc<Catalog>> {
-        self.data.source.catalog()
+        if self.scope.is_mesh() {
+            return self.data.source.catalog();
+        }
+        if let Some(known) = self.catalog.get() {
+            return Ok(Arc::clone(known));
+        }
+        let seen = self.data.source.catalog()?.seen_by(self.scope.organisation.as_deref());
+        Ok(Arc::clone(self.catalog.get_or_init(|| seen)))
     }
 
     pub(crate) fn price_history(&self, catalog: &Catalog) -> Option<Arc<PriceHistory>> {

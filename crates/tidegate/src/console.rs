@@ -18,6 +18,7 @@ use tidegate_edge::auth::{KeyAdmission, OwnerPolicy, Restrictions};
 use tidegate_edge::config::{ClaimMapping, IssuerConfig, MeshConfig};
 use tidegate_ledger::{Money, Rate};
 use tidegate_quota::{Dimension, Limit, TokenKind, Window};
+use tidegate_routing::Snapshot;
 use tidegate_runtime::client_address::ClientAddress;
 
 pub(crate) use control_source::ControlSource;
@@ -48,7 +49,7 @@ fn catalog_of(mesh: &MeshConfig, countries: &BTreeMap<String, String>) -> Result
     let models = mesh.models.iter().map(|model| ModelInfo {
         outputs: model.output_modalities.clone(),
         unit_prices: if Market::of(&model.output_modalities) == Market::Unlisted {
-            unit_prices(mesh, &model.slug)
+            unit_prices(mesh, &snapshot, &model.slug)
         } else {
             BTreeMap::new()
         },
@@ -89,7 +90,8 @@ fn catalog_of(mesh: &MeshConfig, countries: &BTreeMap<String, String>) -> Result
         disabled_subjects: one.disabled_subjects.clone(),
         mappings: one.mappings.iter().map(mapping_info).collect(),
     });
-    let catalog = Catalog::new(snapshot, models.collect(), prices, organisations.chain(workspaces).collect());
+    let models = models.collect();
+    let catalog = Catalog::new(snapshot, models, prices, organisations.chain(workspaces).collect());
     let policies = Policies {
         guardrails: mesh.policies.guardrails.iter().map(|one| (one.name.to_string(), one.action.as_str().to_owned())).collect(),
         classes: mesh.policies.classes.clone(),
@@ -104,10 +106,11 @@ fn catalog_of(mesh: &MeshConfig, countries: &BTreeMap<String, String>) -> Result
     Ok(catalog.with_issuers(issuers.collect()).with_role_bindings(mesh.role_bindings.clone()).with_policies(policies))
 }
 
-/// The lowest price of each unit among a model's endpoints, after their discounts.
-fn unit_prices(mesh: &MeshConfig, model: &str) -> BTreeMap<String, Rate> {
+/// The lowest price of each unit among the endpoints of a model that belong to no single organization, after their discounts.
+fn unit_prices(mesh: &MeshConfig, snapshot: &Snapshot, model: &str) -> BTreeMap<String, Rate> {
     let mut lowest = BTreeMap::<String, Rate>::new();
-    for prices in mesh.endpoints.iter().filter(|endpoint| endpoint.model == model).map(|endpoint| &endpoint.prices) {
+    let shared = mesh.endpoints.iter().zip(snapshot.endpoints()).filter(|(_, routed)| routed.organisation.is_none());
+    for prices in shared.filter(|(endpoint, _)| endpoint.model == model).map(|(endpoint, _)| &endpoint.prices) {
         let units = prices.units.iter().map(|(unit, rate)| (&**unit, *rate)).chain([("request", prices.request)]);
         for (unit, rate) in units.filter(|(_, rate)| rate.picodollars() > 0) {
             let paid = rate.times_ppm(1_000_000_u32.saturating_sub(prices.discount_ppm));

@@ -128,7 +128,7 @@ fn filters(cx: &Context<'_>, catalog: &Catalog, regions: &[String]) -> Markup {
     fn options<T>(choices: &[Choice<T>]) -> impl Iterator<Item = (&str, &str)> {
         choices.iter().map(|choice| (choice.name, choice.label))
     }
-    let providers = catalog.snapshot.providers().iter().map(|provider| (provider.slug(), provider.name()));
+    let providers = catalog.providers();
     let fields = html! {
         input type="search" name="q" value=[cx.query.get("q")] placeholder="Search models   /" aria-label="Search models";
         (ui::select("capability", "Capability", CAPABILITIES.map(|name| (name, name)), cx.query.get("capability")))

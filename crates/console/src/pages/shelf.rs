@@ -7,7 +7,7 @@ use maud::{Markup, html};
 use serde::{Serialize, Serializer};
 use tidegate_admin::Result;
 use tidegate_ledger::{Facet, Rate};
-use tidegate_routing::{Endpoint, ModalitySet, ParameterSet};
+use tidegate_routing::{Endpoint, Exclusion, ModalitySet, ParameterSet};
 
 use super::breakdown;
 use super::matrix::{self, Present};
@@ -16,6 +16,7 @@ use crate::catalog::{Catalog, ModelInfo, Offer};
 use crate::context::Context;
 use crate::data::{Slice, Uptime};
 use crate::market::{self, Growth, Market, MarketTotals, Measure};
+use crate::source::KeyAccess;
 use crate::ui::{self, charts};
 use crate::uptime::{self, Bar, Span};
 
@@ -90,9 +91,10 @@ pub(super) async fn load(
     let present = Present::of_viewer(&health);
     let mut regions = cx.region_names();
     regions.retain(|one| region.is_none_or(|region| region == one));
-    let allowed = allowed_models(cx, catalog);
+    let usable = UsableOffers::of(cx, catalog);
     let item = |model: &ModelInfo| {
-        let mut offers: Vec<Offer<'_>> = catalog.offers_of(&model.slug).filter(|offer| wanted(model, *offer)).collect();
+        let mut offers: Vec<Offer<'_>> = usable.of_model(&model.slug);
+        offers.retain(|offer| wanted(model, *offer));
         let is_drained = |offer: &Offer<'_>| present.is_drained_in_all(*offer, &regions);
         let drained = offers.iter().all(is_drained);
         if !drained {
@@ -125,27 +127,37 @@ pub(super) async fn load(
             weekly_tokens: used.weekly.remove(&model.slug).unwrap_or_default(),
         })
     };
-    Ok(catalog
-        .models
-        .values()
-        .filter(|model| allowed.as_ref().is_none_or(|allowed| allowed.contains(&model.slug)))
-        .filter(|model| model.market != Market::Unlisted)
-        .filter_map(item)
-        .collect())
+    Ok(catalog.models.values().filter(|model| model.market != Market::Unlisted).filter_map(item).collect())
 }
 
-/// The slugs that a member, or the holder of a key or token, may use.
-pub(super) fn allowed_models(cx: &Context<'_>, catalog: &Catalog) -> Option<BTreeSet<String>> {
-    let access = cx.data.own_access(catalog)?;
-    let snapshot = &catalog.snapshot;
-    Some(
-        catalog
-            .models
-            .keys()
-            .filter(|slug| snapshot.model(slug).is_some_and(|model| (access.name_for)(snapshot, model).is_some()))
-            .cloned()
-            .collect(),
-    )
+/// The offers that the viewer's requests could go to.
+pub(super) struct UsableOffers<'a> {
+    catalog: &'a Catalog,
+    access: Option<KeyAccess>,
+}
+
+impl<'a> UsableOffers<'a> {
+    pub(super) fn of(cx: &Context<'_>, catalog: &'a Catalog) -> Self {
+        Self { catalog, access: cx.data.own_access(catalog) }
+    }
+
+    /// Drained ones are among them.
+    pub(super) fn of_model(&self, slug: &str) -> Vec<Offer<'a>> {
+        let snapshot = &self.catalog.snapshot;
+        let offers = self.catalog.offers_of(slug);
+        let Some(access) = &self.access else { return offers.collect() };
+        if snapshot.model(slug).and_then(|model| (access.name_for)(snapshot, model)).is_none() {
+            return Vec::new();
+        }
+        let exclusion = |offer: &Offer<'_>| snapshot.exclusion(offer.endpoint, &access.preferences);
+        let is_allowed = |offer: &Offer<'_>| matches!(exclusion(offer), None | Some(Exclusion::Drained));
+        // A request can ask for another service tier of an allowed provider.
+        let has_allowed_sibling = |offer: &Offer<'_>| offers.clone().any(|other| other.provider == offer.provider && is_allowed(&other));
+        offers
+            .clone()
+            .filter(|offer| is_allowed(offer) || (exclusion(offer) == Some(Exclusion::Tier) && has_allowed_sibling(offer)))
+            .collect()
+    }
 }
 
 /// The slice that the shelf and the rankings share, so that they share its cache.

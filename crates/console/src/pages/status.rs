@@ -86,7 +86,7 @@ async fn load(visit: &Visit) -> Result<Response> {
     let data = visit.app.demo().unwrap_or(&visit.app.recorded);
     let usage = data.regions().await.unwrap_or_default();
     let regions = data.region_names(&usage);
-    let catalog = data.source.catalog()?;
+    let catalog = data.source.catalog()?.seen_by(None);
     let health = data.health()?;
     let history = data.uptime(Span::QUARTER, &catalog, &regions, visit.now_ms)?;
     let recent = data.failures(FailureQuery::default()).await?;

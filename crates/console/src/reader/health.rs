@@ -58,7 +58,9 @@ impl Reader<'_> {
     }
 
     pub(crate) fn uptime_report(&self, query: &UptimeQuery) -> Result<UptimeReport> {
+        let catalog = self.catalog()?;
         let mut report = self.data.source.uptime_report(query)?;
+        report.rows.retain(|row| catalog.shows(&row.provider));
         let of_network = report.network_incidents.iter_mut().map(|one| &mut one.incident);
         for incident in report.rows.iter_mut().flat_map(|row| &mut row.incidents).chain(of_network) {
             self.restrict(incident);
@@ -89,6 +91,7 @@ impl Reader<'_> {
         let quality = &mut health.table.quality;
         quality.endpoints.clear();
         quality.findings.retain(|row| row.tenant.is_none() || self.rights.has(Right::ReadMesh) || row.tenant == self.scope.workspace);
+        quality.findings.retain(|row| catalog.shows(&row.provider));
         for finding in &mut quality.findings {
             finding.examples.retain(|example| {
                 let workspace = example.workspace.as_deref();
@@ -96,8 +99,14 @@ impl Reader<'_> {
                 self.rights.has(Right::AllDetails) && self.scope.contains(&team)
             });
         }
-        for row in health.table.rows.iter_mut().filter(|_| !self.has_all_counts()) {
-            row.samples = 0;
+        health.table.rows.retain(|row| row.provider.as_deref().is_none_or(|provider| catalog.shows(provider)));
+        for fault in health.table.regions.iter_mut().filter_map(|row| row.fault.as_mut()) {
+            fault.providers.retain(|provider| catalog.shows(provider));
+        }
+        if !self.has_all_counts() {
+            for row in &mut health.table.rows {
+                row.samples = 0;
+            }
         }
         health
     }
@@ -109,6 +118,9 @@ impl Reader<'_> {
                 team.split_once('/').map_or((&**team, None), |(organisation, workspace)| (organisation, Some(workspace)));
             self.scope.contains(&Scope::of(Some(organisation), workspace))
         });
+        if let Ok(catalog) = self.catalog() {
+            incident.providers.retain(|provider| catalog.shows(provider));
+        }
         if !self.has_all_counts() || !self.rights.has(Right::AllDetails) {
             incident.request_ids.clear();
         }

@@ -124,12 +124,13 @@ impl Reader<'_> {
         self.data.source.person_access(team.organisation.as_deref(), team.workspace.as_deref(), Some((&issuer.name, position)))
     }
 
-    /// What the viewer may use, if they see only what is their own: the holder of a key or token, or a member.
+    /// What the holder of a key or token, or a member, may use. For others, what the team of the scope may; `None` for the whole mesh.
     pub(crate) fn own_access(&self, catalog: &Catalog) -> Option<KeyAccess> {
         let mapping = match (&self.viewer.mapping, &self.scope.key) {
             (Some(of_token), _) => Some(of_token.clone()),
             (None, Some(key)) => return self.key_access(key),
-            (None, None) if self.rights.has(Right::Names) => return None,
+            (None, None) if self.scope.is_mesh() => return None,
+            (None, None) if self.rights.has(Right::Names) => None,
             (None, None) => self.viewer.person.as_ref().and_then(|person| self.mapping_of(person)),
         };
         let mapping = mapping.as_ref().map(|(issuer, position)| (issuer.as_str(), *position));

@@ -118,3 +118,34 @@ def test_examples_have_the_name_that_a_key_may_ask_for(server: Server) -> None:
     assert holder.client.get("/models/company/fast").headers["location"].endswith("/models/acme/alpha")
     assert "company/fast" in holder.text("/models/acme/alpha")
     assert "company/fast" not in server.console().text("/models/acme/alpha")
+
+
+def test_pages_have_no_provider_of_another_organization_and_no_price_that_the_viewer_cannot_get(server: Server) -> None:
+    config = server.resources("dear", "cheap", "private")
+    for endpoint, price in zip(config["endpoints"], (10, 6, 3), strict=True):
+        endpoint |= {"model": "acme/dear", "prices": {"prompt": price, "completion": price}}
+    config["models"] = {"acme/dear": {}}
+    config["providers"]["private"]["organisation"] = "customer"
+    config["organisations"] = {"acme": {}, "customer": {}}
+    config["workspaces"] = {"bound": {"organisation": "acme", "preferences": {"only": ["dear"]}}}
+    config["console"] = {"status_page": True}
+    server.start("--config", server.write("server.yaml", config))
+
+    def holder(*options: str) -> Console:
+        key = server.new_key(*options)
+        assert server.chat(key, "acme/dear").status_code == 200
+        console = Console()
+        assert console.submit("/sign-in", secret=key).status_code == 303
+        return console
+
+    def seen(console: Console) -> tuple[str, list[str]]:
+        model = data(console, "/models/acme/dear")
+        return model["prompt_usd_per_million"], [endpoint["provider"] for endpoint in model["endpoints"]]
+
+    assert seen(holder("--organisation", "customer")) == ("3", ["private", "cheap", "dear"])
+    assert seen(holder("--workspace", "bound")) == ("10", ["dear"])
+    other = holder("--organisation", "acme")
+    assert seen(other) == ("6", ["cheap", "dear"])
+    for path in ("/", "/models", "/models/acme/dear", "/health", "/health?report=on", "/requests", "/rankings", "/status"):
+        assert "private" not in other.client.get(path).raise_for_status().text.lower(), path
+    assert seen(server.console() ) == ("3", ["private", "cheap", "dear"])

@@ -119,7 +119,7 @@ fn endpoints<'a>(
     present: &Present<'_>,
     history: &Uptime,
 ) -> Vec<EndpointRow<'a>> {
-    let mut offers: Vec<Offer<'a>> = catalog.offers_of(model).collect();
+    let mut offers: Vec<Offer<'a>> = shelf::UsableOffers::of(cx, catalog).of_model(model);
     offers.sort_by(|a, b| a.prices.blended().total_cmp(&b.prices.blended()));
     let row = |offer: Offer<'a>| EndpointRow {
         name: &offer.endpoint.name,

@@ -33,15 +33,11 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let catalog = cx.catalog()?;
     let days = cx.last_30_days();
     let used = cx.optional("Usage", cx.data.usage(&Slice::days(&[Facet::Model]).of_clients(), &days).await);
-    let allowed = shelf::allowed_models(cx, &catalog);
-    let is_listed = |model: &&ModelInfo| {
-        model.market == Market::Unlisted
-            && !catalog.is_tool_server(&model.slug)
-            && allowed.as_ref().is_none_or(|all| all.contains(&model.slug))
-    };
+    let usable = shelf::UsableOffers::of(cx, &catalog);
+    let is_listed = |model: &&ModelInfo| model.market == Market::Unlisted && !catalog.is_tool_server(&model.slug);
     let mut rows = Vec::new();
     for model in catalog.models.values().filter(is_listed) {
-        let offers = catalog.offers_of(&model.slug);
+        let offers = usable.of_model(&model.slug).into_iter();
         let lowest = |rates: &mut dyn Iterator<Item = Rate>| rates.min().filter(|rate| rate.picodollars() > 0).map(Rate::usd_per_million);
         let tokens = [
             ("1M input tokens", lowest(&mut offers.clone().map(|offer| offer.prices.prompt))),

@@ -120,7 +120,7 @@ fn contains(text: &str, search: &str) -> bool {
 
 pub(super) fn form(cx: &Context<'_>, catalog: &Catalog, query: &RequestQuery) -> Markup {
     let regions = cx.region_names();
-    let providers = catalog.snapshot.providers().iter().map(|provider| (provider.name(), provider.name()));
+    let providers = catalog.providers().map(|(_, name)| (name, name));
     let times = [("from", "From", query.since_ms), ("to", "To", query.until_ms.map(|until| until - 1))];
     let fields = html! {
         input type="search" name="q" value=[cx.query.get("q")] placeholder="Request id or key name   /" aria-label="Request id or key name";
