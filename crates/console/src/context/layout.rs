@@ -200,7 +200,6 @@ pub(super) fn problem(visit: &Visit, error: &AdminError) -> Markup {
         section.card {
             p { (ui::message(&error.message)) }
             @if error.problems.len() > 1 { ul { @for problem in &error.problems { li { (ui::message(&problem.to_string())) } } } }
-            @if error.code == "conflict" { p { "Somebody else made a change in the meantime. Go back, reload the page and try again." } }
             p.links {
                 a href=(visit.plain_link("/")) { "Overview" }
                 @if matches!(error.status.as_u16(), 401 | 403) { a href=(visit.plain_link("/sign-in")) { "Sign in again" } }

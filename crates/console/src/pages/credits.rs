@@ -94,18 +94,24 @@ async fn confirmation(cx: &Context<'_>, organisation: &str, amount: Money) -> Re
         return Ok(None);
     };
     let back = cx.plain_link("/credits").with("organisation", organisation);
-    if amount > Money::ZERO && !team.budgets.limits.iter().any(|limit| limit.is_prepaid()) {
-        let effect = html! {
-            p.notice.warn { "This makes " (organisation) " prepaid. Its requests are rejected once it has spent " (format::money(amount)) " more." }
-        };
-        let title = format!("First top-up of {organisation}");
-        return Ok(Some(Confirmation { title, effect, background: Markup::default(), button: "Make it prepaid", back }));
-    }
-    if amount >= Money::ZERO {
+    let is_first = amount > Money::ZERO && !team.budgets.limits.iter().any(|limit| limit.is_prepaid());
+    if amount >= Money::ZERO && !is_first {
         return Ok(None);
     }
 
     let balance = balances(cx, Month::of(cx)?, Some(organisation)).await?.pop().map_or(Money::ZERO, |balance| signed(&balance.closing_usd));
+    if is_first {
+        let effect = html! {
+            p.notice.warn {
+                "This makes " (organisation) " prepaid. "
+                @if balance != Money::ZERO { "Its balance from before it went back to invoices is " (format::money(balance)) ". " }
+                @if balance + amount > Money::ZERO { "Its requests are rejected once it has spent " (format::money(balance + amount)) " more." }
+                @else { "Nothing is left, so its requests are rejected at once." }
+            }
+        };
+        let title = format!("First top-up of {organisation}");
+        return Ok(Some(Confirmation { title, effect, background: Markup::default(), button: "Make it prepaid", back }));
+    }
     let effect = html! {
         p.notice.warn {
             "This takes " (format::money(-amount)) " from the credits of " (organisation) "."

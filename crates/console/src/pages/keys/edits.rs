@@ -29,7 +29,11 @@ pub(crate) async fn edit(cx: &Context<'_>) -> Result<Response> {
 async fn edit_settings(cx: &Context<'_>, key: &KeyInfo) -> Result<Response> {
     // If this node's copy of the key is not the one in the form, its other settings must not be written back.
     if cx.form.number::<u64>("revision")? != Some(key.revision) {
-        return Err(AdminError::new(StatusCode::CONFLICT, "conflict", "The key has changed since this form was shown."));
+        return Err(AdminError::new(
+            StatusCode::CONFLICT,
+            "conflict",
+            "The key has changed since this form was shown. Go back, reload the page and try again.",
+        ));
     }
     let name = cx.form.required("name")?;
     let team = scope_named(&cx.app, cx.form.required("team")?)?.filter(|team| cx.scope.contains(team));
@@ -50,6 +54,7 @@ async fn edit_settings(cx: &Context<'_>, key: &KeyInfo) -> Result<Response> {
     let effect = html! {
         (diff::cards(&[change]))
         @if is_moved { p.notice.warn { "The budgets and restrictions of its new team apply at once. Its earlier usage stays with the old team." } }
+        @if is_moved && key.person.is_some() { p.notice.warn { "It is a personal key, so it is rejected unless its person belongs to the new team." } }
     };
     if let Some(page) = cx.ask(confirmation(cx, key, "Review the change", effect, "Apply").await) {
         return Ok(page);

@@ -22,7 +22,7 @@ pub(super) fn disable_anybody(cx: &Context<'_>) -> Markup {
     let fields =
         ui::field("E-mail address, name or ID", html! { input name="person" required value=[person] placeholder="ann@example.org"; });
     let form = ui::change_form_again(&cx.link("/people/disable"), &cx.form, fields, html! { button.danger { "Disable…" } });
-    let note = "`ISSUER#SUBJECT` disables somebody who has not signed in yet. If they have keys, the next page names them.";
+    let note = "`ISSUER#SUBJECT` disables somebody who has not signed in yet. For all others, the next page shows what stops.";
     html! { div #disable { (ui::card("Disable a person", note, form)) } }
 }
 
@@ -61,7 +61,7 @@ pub(crate) async fn disable(cx: &Context<'_>) -> Result<Response> {
             // The change reports somebody who cannot be found.
             let known =
                 cx.read::<PersonView>(Link::new(format!("/people/{}", encode(cx.form.required("person")?)))).await.unwrap_or_default();
-            if !known.keys.is_empty() || !known.team_keys.is_empty() {
+            if !known.id.is_empty() {
                 return Ok(cx.show(&Page { title: known.shown_name().to_owned(), body: access_forms(cx, &known), ..Page::default() }));
             }
         }

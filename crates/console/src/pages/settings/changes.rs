@@ -14,6 +14,7 @@ use tidegate_spec::catalog::endpoint_name;
 
 use super::sections::ProviderKind;
 use super::{Section, Target, blockers, credentials, editor, low_prices};
+use crate::catalog::Team;
 use crate::context::{Context, Page, forbidden};
 use crate::form;
 use crate::pages::fields::items;
@@ -170,6 +171,7 @@ fn review(cx: &Context<'_>, section: &Section, plan: &Plan, result: &ChangeRespo
                 "If you add it again, its models and prices are those of the catalog, without your edits."
             }
         }
+        @if plan.spec.is_none() { (effect_of_deletion(cx, section, plan)) }
         @for change in own { (diff::cards(std::slice::from_ref(change))) }
         @if let Some(question) = plan.spec.as_ref().and_then(low_prices::question) { p.notice.warn { (ui::message(&question)) } }
         @if !others.is_empty() { (further(&others)) }
@@ -184,6 +186,15 @@ fn review(cx: &Context<'_>, section: &Section, plan: &Plan, result: &ChangeRespo
         @if let Some(spec) = &plan.spec { (section.yaml(&plan.name, spec)) }
     };
     Page { title: "Review the change".into(), body, ..Page::default() }
+}
+
+fn effect_of_deletion(cx: &Context<'_>, section: &Section, plan: &Plan) -> Markup {
+    let is_prepaid = |team: &Team| team.budgets.limits.iter().any(|limit| limit.is_prepaid());
+    let has_credits = || cx.catalog().is_ok_and(|catalog| catalog.teams_of(Some(&plan.name), None).any(is_prepaid));
+    html! {
+        @if section.kind == "organisation" && has_credits() { p.notice.warn { "It has prepaid credits. Settle its balance under Credits first." } }
+        @if section.kind == "model" { p.notice.warn { "Requests for it get 404, also those of keys that may use no other model." } }
+    }
 }
 
 /// Whether a stored secret would go to a new destination.
