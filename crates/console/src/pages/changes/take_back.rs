@@ -56,8 +56,8 @@ async fn dry_run(cx: &Context<'_>, request: RollbackRequest) -> Result<PlanView>
         return Err(forbidden(format!("This also needs the role `{}`: {}.", need.role, need.reason)));
     }
     if plan.changes.is_empty() {
-        let why = if plan.kept.is_empty() { "It is as it was before that revision" } else { "The teams that it has added have API keys" };
-        return Err(AdminError::bad_request(format!("Nothing can be taken back. {why}.")));
+        let why = if plan.kept.is_empty() { "is as it was before, or has credits" } else { "has API keys" };
+        return Err(AdminError::bad_request(format!("Nothing can be taken back. What that revision has changed {why}.")));
     }
     Ok(plan)
 }

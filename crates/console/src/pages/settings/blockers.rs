@@ -27,8 +27,11 @@ pub(in crate::pages) async fn links(cx: &Context<'_>, error: &AdminError, kind: 
 /// `None` for a resource that does not exist, or has no form.
 async fn page_of(cx: &Context<'_>, kind: &str, name: &str) -> Option<(String, Link)> {
     if kind == "key" {
-        let key = cx.data.key(name)?;
-        return Some((format!("the key {}", key.name), cx.link_to("/keys", name)));
+        return Some(match cx.data.key(name) {
+            Some(key) => (format!("the key {}", key.name), cx.link_to("/keys", name)),
+            // Several keys may have one name.
+            None => (format!("the key {name}"), cx.link("/keys").with("q", name)),
+        });
     }
     let resource: ResourceView = cx.read(Link::new(format!("/resources/{kind}/{}", encode(name)))).await.ok()?;
     let section = SECTIONS.iter().find(|section| section.kind == kind && section.has(&resource.spec))?;

@@ -89,6 +89,9 @@ impl Plan {
             }
             secrets = credentials::apply(cx, target, spec).map_err(|problem| vec![problem])?;
         }
+        if let Some(problem) = spec.as_ref().and_then(|spec| unknown_team_of_binding(cx, section, spec)) {
+            return Err(vec![problem]);
+        }
         let name = match (target.name.as_str(), &spec, cx.form.get("name")) {
             ("", Some(spec), _) if section.kind == "endpoint" => endpoint_name(spec),
             ("", _, Some(name)) => name.to_owned(),
@@ -142,13 +145,26 @@ impl Plan {
         }
         let mut error = teams::in_console_terms(error);
         if self.spec.is_none() && error.code != "ownership_conflict" {
-            error
-                .problems
-                .iter_mut()
-                .for_each(|problem| problem.help = vec!["it refers to what you are deleting, so change or delete it first".to_owned()]);
+            for problem in error.problems.iter_mut().filter(|problem| problem.resource.is_some()) {
+                problem.help = vec!["it refers to what you are deleting, so change or delete it first".to_owned()];
+            }
         }
         if error.problems.is_empty() { vec![error.message] } else { error.problems.iter().map(ToString::to_string).collect() }
     }
+}
+
+/// A file may declare a binding before its team, but in a form that is a typing error, and its people could not sign in.
+fn unknown_team_of_binding(cx: &Context<'_>, section: &Section, spec: &Value) -> Option<String> {
+    if section.kind != "role_binding" {
+        return None;
+    }
+    let catalog = cx.catalog().ok()?;
+    let (noun, name) = match (spec["organisation"].as_str(), spec["workspace"].as_str()) {
+        (_, Some(workspace)) if catalog.organisation_of(workspace).is_none() => ("workspace", workspace),
+        (Some(organisation), _) if catalog.teams_of(Some(organisation), None).next().is_none() => ("organization", organisation),
+        _ => return None,
+    };
+    Some(format!("There is no {noun} `{name}`. Correct the name, or add the team first."))
 }
 
 /// `result` is the dry run's.
