@@ -124,7 +124,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     let own = if own_keys.is_empty() || chosen.is_some() { None } else { Some(own::load(cx, own_keys).await) };
     let month = cx.optional("Usage", Month::containing(cx.now_ms).usage(cx, &Slice::days(&[])).await);
     let charged = month.map(|groups| breakdown::sum(groups.iter()).charged);
-    let note = "From the counters that enforce the limits, so running requests count too. The forecast assumes the average rate of the period so far, or of the last 7 days for a total.";
+    let note = "From the counters that enforce the limits, so running requests count too. The forecast assumes the average rate of the period so far, or of the last 7 days for a total. The amount and the use of credits both include what was invoiced while the organization was not prepaid.";
     cx.respond_beside_csv(&Vec::from_iter(limits.iter().flatten()), || Page {
         title: "Budgets".into(),
         controls: view::new_budget(cx),

@@ -211,7 +211,10 @@ fn resource(id: &IdView, names: &BTreeMap<String, String>) -> String {
 }
 
 pub(super) fn changed_by(entry: &AuditLine, names: &BTreeMap<String, String>) -> String {
-    changed(main_change(entry).map(|change| &change.id), entry.change_count(), names)
+    let main = main_change(entry).map(|change| &change.id);
+    let is_personal_key = main.is_some_and(|id| id.kind == "key") && entry.change_count() == 2;
+    let counts_person = is_personal_key && entry.changes.iter().any(|change| change.id.kind == "person");
+    changed(main, entry.change_count() - usize::from(counts_person), names)
 }
 
 /// A new personal key also changes its person, and disabling a person also changes their keys.

@@ -106,10 +106,10 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
 async fn add_budgets(cx: &Context<'_>, catalog: &Catalog, rows: &mut [Row]) {
     let key_of = |row: &Row| {
         let token = || {
-            catalog
-                .token_ids(&PersonId::parse(&row.person.id)?)
-                .next()
-                .filter(|_| cx.scope.is_mesh() || row.person.spec.workspaces.is_empty())
+            let id = catalog.token_ids(&PersonId::parse(&row.person.id)?).next()?;
+            let mapping = budgets::own::choose_mapping(cx, catalog, &id, None).and_then(|at| catalog.issuer_of(&id)?.mappings.get(at));
+            let works_here = mapping.is_some_and(|mapping| cx.scope.contains(&catalog.scope_of(mapping)));
+            (works_here || cx.scope.is_mesh() || row.person.spec.workspaces.is_empty()).then_some(id)
         };
         row.person.keys.first().cloned().or_else(token)
     };

@@ -72,7 +72,9 @@ impl<'a> View<'a> {
     /// The model of a group, if it is in this market. One that is no longer configured counts as chat.
     fn model(&self, group: &'a Group) -> Option<&'a str> {
         let model = &*group.names[0];
-        (self.catalog.models.get(model).map(|model| model.market).unwrap_or_default() == self.market.value).then_some(model)
+        let market = self.catalog.models.get(model).map(|model| model.market).unwrap_or_default();
+        // A request that was rejected for an unknown model has none.
+        (market == self.market.value && !model.is_empty()).then_some(model)
     }
 
     fn name(&self, group: &'a Group) -> Option<&'a str> {

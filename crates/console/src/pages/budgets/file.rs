@@ -15,7 +15,7 @@ pub(super) async fn download(cx: &Context<'_>, mut entries: Vec<Entry>) -> Resul
     list::read_counters(cx, &mut entries, used).await;
     list::sort(&mut entries);
     let daily = cx.optional("Usage", daily_spend(cx, &entries).await).unwrap_or_default();
-    cx.stream_csv(cx.page_name(), &HEAD, |cx, file| Box::pin(write(cx, file, entries, daily))).await
+    cx.stream_csv(&format!("budgets-{}", crate::format::date(cx.now_ms)), &HEAD, |cx, file| Box::pin(write(cx, file, entries, daily))).await
 }
 
 /// A limit per user has a row without `used_usd`, and then one for each user.

@@ -34,7 +34,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
             dt { "Id" } dd { (key.id) }
             dt { "State" } dd { (state(&key, cx.now_ms)) @if key.secrets.len() > 1 { " " span.tag { "two secrets, after a rotation" } } }
             dt { "Team" } dd { (team_of(&key)) }
-            @if let Some(person) = &key.person { dt { "Personal key of" } dd { (person) } }
+            @if let Some(person) = &key.person { dt { "Personal key of" } dd { (cx.data.spender(&key.id).map_or_else(|| person.clone(), |known| known.name)) } }
             @if let Some(source) = &key.declared_in { dt { "Declared in" } dd { (source) ". Change and rotate it there." } }
             dt { "Limits" } dd { (limits::summary(&PolicyOutline::of(&policy).limits)) }
             dt { "Expires" } dd { (time(key.expires_at)) }

@@ -115,6 +115,7 @@ pub(super) async fn load(cx: &Context<'_>, catalog: &Catalog, window: &Range<u32
     found.truncate(6);
     let people = Spenders::load(cx, found.iter().flat_map(|(_, (.., keys))| keys.iter().map(String::as_str)));
     let names = cx.key_names(found.iter().flat_map(|(_, (.., keys))| keys.iter().cloned()).collect()).await;
+    let name_of = |id: String| names.get(&id).or(people.of(&id).map(|person| &person.name)).cloned().unwrap_or(id);
     let row = |((endpoint, alternative), (saving, cost, keys)): ((&str, &str), Found)| {
         let used_at = catalog.offer(endpoint)?;
         let cheaper = catalog.offer(alternative)?;
@@ -127,7 +128,7 @@ pub(super) async fn load(cx: &Context<'_>, catalog: &Catalog, window: &Range<u32
             provider: used_at.provider_name.to_owned(),
             alternative: alternative.to_owned(),
             alternative_provider: cheaper.provider_name.to_owned(),
-            keys: keys.into_iter().filter(|id| !people.hides(id)).map(|id| names.get(&id).cloned().unwrap_or(id)).collect(),
+            keys: keys.into_iter().filter(|id| !people.hides(id)).map(name_of).collect(),
             saving_usd: saving.to_string(),
             cheaper_by: format::usd(saving) / format::usd(cost),
             saving,
