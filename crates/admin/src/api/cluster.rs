@@ -120,10 +120,12 @@ impl ClusterStatus {
             self.members.iter().map(|member| &*member.region).filter(|region| !responding.contains(region)).collect();
         self.regions_without_contact = without_nodes.difference(regions_of_edges).map(|region| (*region).to_owned()).collect();
 
-        // Only control nodes measure a link.
+        // Only control nodes measure a link. Without a quorum, no edge moves to another node, so a silent region says nothing of its network.
+        let voters = self.members.iter().filter(|member| member.voter);
+        let has_quorum = 2 * voters.filter(|voter| voter.responds != Some(false)).count() > self.voters();
         for link in &mut self.links {
             let is_unmeasured = link.regions.iter().any(|region| without_nodes.contains(&**region));
-            let is_lost = link.regions.iter().any(|region| self.regions_without_contact.contains(region));
+            let is_lost = has_quorum && link.regions.iter().any(|region| self.regions_without_contact.contains(region));
             if link.state == LinkStatus::Down && is_unmeasured && !is_lost {
                 link.state = LinkStatus::Unknown;
             }
@@ -137,10 +139,12 @@ impl ClusterStatus {
             warnings.push("this control node knows no leader. Edges keep serving, but nothing can be changed".to_owned());
         }
         for region in &self.regions_without_contact {
+            let nodes = self.members.iter().filter(|member| member.region == *region).map(|member| format!("`{}`", member.name));
+            let nodes = crate::words::list(&nodes.collect::<Vec<_>>(), 3);
             warnings.push(format!(
-                "no control node or edge of {region} responds, so its state is unknown. It may be cut off and still serve its clients: check \
-                 its network"
-            ));
+                "no control node or edge of {region} responds, so its state is unknown. Its edges may still serve. Either it is cut off, or \
+                 {nodes} must be started"
+            ))
         }
         for member in self.members.iter().filter(|member| member.responds == Some(false)) {
             let help = match member.build.as_deref() {

@@ -47,21 +47,26 @@ fn a_full_disk_and_a_lost_quorum_are_problems_and_a_silent_node_is_a_warning() {
 
 #[test]
 fn a_region_whose_edges_respond_has_a_stopped_node_and_no_broken_link() {
-    let seen_with = |regions_of_edges: &[&str]| {
-        let member = |region: &str, responds| json!({ "name": format!("control-{region}"), "region": region, "responds": responds });
-        let members = [member("eu", true), member("ap", false)];
+    let seen_with = |regions_of_edges: &[&str], has_quorum: bool| {
+        let member =
+            |region: &str, responds| json!({ "name": format!("control-{region}"), "region": region, "voter": true, "responds": responds });
+        let members = [member("eu", true), member("us", has_quorum), member("ap", false)];
         let links = [json!({ "regions": ["ap", "eu"], "state": "down" })];
         let mut cluster = read::<ClusterStatus>(json!({ "leader": 1, "members": members, "links": links })).body;
         cluster.locate_silence(&regions_of_edges.iter().copied().collect());
         cluster
     };
-    let stopped = seen_with(&["ap", "eu"]);
+    let stopped = seen_with(&["ap", "eu"], true);
     assert_eq!(stopped.warnings(), ["control node `control-ap` does not respond in ap. Check its process and its disk"]);
     assert_eq!(stopped.links[0].state, LinkStatus::Unknown);
 
-    let cut = seen_with(&["eu"]);
+    let cut = seen_with(&["eu"], true);
     assert!(matches!(&cut.warnings()[..], [only] if only.starts_with("no control node or edge of ap responds")), "{:?}", cut.warnings());
     assert_eq!(cut.links[0].state, LinkStatus::Down);
+
+    let without_quorum = seen_with(&["eu"], false);
+    assert_eq!(without_quorum.links[0].state, LinkStatus::Unknown);
+    assert!(without_quorum.warnings()[0].ends_with("Either it is cut off, or `control-ap` must be started"));
 }
 
 #[test]

@@ -137,8 +137,8 @@ fn each_fault_is_told_once_and_where_it_is() {
         ),
         (
             |world| world.cut_off("us"),
-            &["No control node or edge of us responds, so its state is unknown. It may be cut off and still serve its clients: check its \
-               network."],
+            &["No control node or edge of us responds, so its state is unknown. Its edges may still serve. Either it is cut off, or \
+               `control-us` must be started."],
         ),
         (
             |world| world.stop_node("ap"),

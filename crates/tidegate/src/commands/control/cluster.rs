@@ -126,15 +126,18 @@ fn print_status(node: &NodeStatus, cluster: &ClusterStatus, output: &mut Output)
         return;
     }
     output.line(format_args!("cluster {cluster_id}, node {node_id} ({role}), term {term}, revision {}, applied {applied}", node.revision));
-    let rows =
-        cluster.members.iter().cloned().map(|Member { id, name, region, leader, voter, lag, address, admin_address, build, .. }| {
+    let rows = cluster.members.iter().cloned().map(
+        |Member { id, name, region, leader, voter, lag, address, admin_address, build, responds, .. }| {
             let role = match (leader, voter) {
+                // Without a quorum, Raft still names the last leader.
+                (true, _) if responds == Some(false) => "voter",
                 (true, _) => "leader",
                 (false, true) => "voter",
                 (false, false) => "learner",
             };
             vec![id.to_string(), name, region, role.to_owned(), or_dash(lag), address, or_dash(admin_address), or_dash(build)]
-        });
+        },
+    );
     output.text(table(&["ID", "NAME", "REGION", "ROLE", "LAG", "RAFT", "ADMIN", "VERSION"], rows));
     if !cluster.links.is_empty() {
         let row = |link: &RegionLink| {
