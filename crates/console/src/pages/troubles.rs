@@ -66,7 +66,7 @@ pub(super) fn all(
         let ongoing =
             incidents::of_provider(&affected, std::slice::from_ref(region), present, history, cx.now_ms).pop().filter(|row| row.ongoing);
         let since_ms = ongoing.map(|row| row.incident.start_ms);
-        let from_ms = since_ms.unwrap_or(cx.now_ms.saturating_sub(RECENT_MS));
+        let from_ms = since_ms.unwrap_or_else(|| likely_start(history, &[slug], region, cx.now_ms));
         let impact = Impact::of(&cx.data.detours(from_ms, recent), &[(*slug).to_owned()], region, &(from_ms..u64::MAX));
         let rows = || affected.iter().filter_map(|offer| present.row(&offer.endpoint.name, region));
         let unusable = recent.unusable.iter().find(|one| (&*one.provider, &one.region, one.state) == (*slug, region, state));
@@ -107,7 +107,7 @@ fn of_region(
     let RegionRow { region, fault: Some(fault), state } = row else { return None };
     let ongoing = incidents::of_network(std::slice::from_ref(region), health, history, cx.now_ms).pop().filter(|row| row.ongoing);
     let since_ms = ongoing.map(|row| row.incident.start_ms);
-    let from_ms = since_ms.unwrap_or(cx.now_ms.saturating_sub(RECENT_MS));
+    let from_ms = since_ms.unwrap_or_else(|| likely_start(history, &fault.providers, region, cx.now_ms));
     let named =
         RegionFault { providers: fault.providers.iter().map(|slug| catalog.provider_name(slug).to_owned()).collect(), ..fault.clone() };
     let withdrawn = if *state == RegionState::Withdrawn { " The region has withdrawn from its balancer." } else { "" };
@@ -128,6 +128,13 @@ fn of_region(
         edges: 0,
         impact: Impact::of(&cx.data.detours(from_ms, recent), &fault.providers, region, &(from_ms..u64::MAX)),
     })
+}
+
+/// From when to count the requests of a trouble that has no incident yet. Those of the minutes of earlier incidents are theirs.
+fn likely_start(history: &Uptime, providers: &[impl AsRef<str>], region: &str, now_ms: u64) -> u64 {
+    // Those of the network have no provider.
+    let earlier = providers.iter().map(AsRef::as_ref).chain([""]).flat_map(|provider| history.incidents(provider, region));
+    earlier.map(|incident| incident.end_ms.next_multiple_of(60_000)).fold(now_ms.saturating_sub(RECENT_MS), u64::max)
 }
 
 /// The other providers that serve the models of these endpoints, and the models that nobody can serve.

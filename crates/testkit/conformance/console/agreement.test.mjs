@@ -204,6 +204,8 @@ test("a region without egress gets the blame, and no provider does", async () =>
     assert.deepEqual([outage.region, outage.provider, outage.cause, others], ["ap", "", "our_network", []]);
     assert.ok(seen.map.some((message) => message.startsWith("Our network fails in ap")));
     assert.equal(seen.clients.ap.sent_to, "us");
+    const { served, failed } = seen.clients.ap;
+    assert.ok(!outage.impact || outage.impact.saved <= served + failed, "it has no figures of the hang before");
     assert.match(seen.status("ap").text, /network fails in ap/);
     assert.equal(seen.status("eu").status, 0);
   });
