@@ -138,7 +138,9 @@ impl Kept {
     }
 
     fn add_incident(&mut self, new: Incident) {
-        let last = self.incidents.get_max().filter(|(_, last)| new.start < last.end + INCIDENT_GAP).map(|(start, _)| *start);
+        // The cause of one outage may become known only in a later minute.
+        let continues = |last: &Incident| new.start <= last.end || (new.cause == last.cause && new.start < last.end + INCIDENT_GAP);
+        let last = self.incidents.get_max().filter(|(_, last)| continues(last)).map(|(start, _)| *start);
         let begun = Incident { start: new.start, reason: new.reason, ..Incident::default() };
         incident::extend(self.incidents.entry(last.unwrap_or(new.start)).or_insert(begun), &new, incident::TEAM_BYTES);
     }
@@ -176,3 +178,18 @@ const MOST_INTERVALS: usize = 2_000;
 const INTERVAL_MINUTES: u64 = 5;
 /// Millionths. Vertex AI's contract counts downtime above it.
 const NOTABLE_RATE: u64 = 50_000;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn outages_with_a_pause_between_them_are_one_incident_only_if_they_have_one_cause() {
+        for (start, cause, incidents) in [(60, 2, 1), (100, 1, 1), (100, 2, 2), (200, 1, 2)] {
+            let mut kept = Kept::default();
+            kept.add_incident(Incident { start: 0, end: 60, cause: 1, ..Incident::default() });
+            kept.add_incident(Incident { start, end: start + 10, cause, ..Incident::default() });
+            assert_eq!(kept.incidents.len(), incidents, "{start} {cause}");
+        }
+    }
+}
