@@ -58,6 +58,8 @@ enum OverallStatus {
     RegionUnavailable,
     /// One is silent while a node does not respond. It may be cut off, and serve all its clients.
     RegionUnknown,
+    /// Some have waited far beyond their time.
+    RequestsWait,
     RequestsFail,
     /// No edge responds.
     Unknown,
@@ -110,12 +112,14 @@ async fn load(visit: &Visit) -> Result<Response> {
     };
     let earlier = of(&week).into_iter().filter(|row| row.incident.end_ms <= day.start_ms);
     let mut incidents = incidents::newest(of(&day).into_iter().chain(earlier).collect());
+    let cut = if incidents.len() > MOST_INCIDENTS { format!("The newest {MOST_INCIDENTS} of {}.", incidents.len()) } else { String::new() };
     incidents.truncate(MOST_INCIDENTS);
     let states = regions::all(&health, &usage, &recent);
     let has = |state: RegionState| states.iter().any(|row| row.state == state);
     let verdict = match providers.first().map(ProviderRow::urgency) {
         _ if recent.edges == 0 => OverallStatus::Unknown,
         _ if !failures::problems(&recent, &catalog, visit.now_ms).is_empty() => OverallStatus::RequestsFail,
+        _ if recent.waiting.count > 0 => OverallStatus::RequestsWait,
         _ if has(RegionState::Withdrawn) || (has(RegionState::Silent) && recent.missing.is_empty()) => OverallStatus::RegionUnavailable,
         _ if has(RegionState::Silent) => OverallStatus::RegionUnknown,
         Some(ProviderState::Down) => OverallStatus::ProviderDown,
@@ -171,6 +175,7 @@ async fn load(visit: &Visit) -> Result<Response> {
         OverallStatus::ProviderImpaired => ("warn", "A provider does not work as it should. No requests are failing."),
         OverallStatus::RegionUnavailable => ("bad", "A region is unavailable. The others serve their requests."),
         OverallStatus::RegionUnknown => ("warn", "The status of a region is unknown. No requests are failing in the others."),
+        OverallStatus::RequestsWait => ("warn", "Some requests wait for a provider that does not respond."),
         OverallStatus::RequestsFail => ("bad", "Some requests are failing."),
         OverallStatus::Unknown => ("bad", "The gateway does not report its status."),
     };
@@ -179,7 +184,7 @@ async fn load(visit: &Visit) -> Result<Response> {
         @if states.len() > 1 { (regions::notices(&states)) }
         p.note { "Updated " (format::time(visit.now_ms)) " UTC " @if data.is_demo() { span.tag.demo { "Demo data" } } }
         (ui::card("Uptime over 90 days", &matrix::legend(Span::QUARTER), html! { div.matrix { (ui::table(&matrix::title("provider", &regions), rows)) } }))
-        (ui::card("Incidents of the last week", "", incident_table(visit, &catalog, &incidents)))
+        (ui::card("Incidents of the last week", &cut, incident_table(visit, &catalog, &incidents)))
     };
     Ok(visit.bare_page("Provider status", html! { div.stack #live data-live { (body) } }).into_response())
 }

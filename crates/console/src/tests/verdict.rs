@@ -45,6 +45,13 @@ async fn without_an_edge_nothing_is_green() {
 }
 
 #[tokio::test]
+async fn the_status_page_is_not_green_while_requests_wait() {
+    let console = after(FailureCause::Other, false, 61_000);
+    console.source.failures.lock().waiting.count = 1;
+    assert_eq!(console.get("", "/status?format=json").await.json()["verdict"], "requests_wait");
+}
+
+#[tokio::test]
 async fn a_throttled_or_blocked_provider_has_that_state_on_every_page() {
     let table = [
         (ProviderState::Throttled, "A is throttled in eu: its rate limit is reached."),

@@ -194,6 +194,7 @@ test("a provider that hangs gets the blame in every region, and no request fails
     assert.deepEqual(blamed.sort(), ["kelpforge ap", "kelpforge eu", "kelpforge us"]);
     assert.match(seen.map.join("\n"), /Kelpforge is (partly )?down in ap, eu and us\./);
     assert.deepEqual([seen.cluster, seen.verdict], [[], "provider_down"]);
+    assert.match(seen.status("eu").text, /Kelpforge is down in eu/);
     assertAllServed(seen);
   });
 });

@@ -2,22 +2,23 @@
 //!
 //! It works when nothing else does: it calls no other process. It is a probe, so it names API keys and their owners only to a client with a role.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
 
 use tidegate_admin::api::{
     BlockedCredential, ControlPlaneStatus, EdgeStatus, Failing, FileStatus, LedgerStatus, QuotaStoreStatus, RejectedField,
 };
-use tidegate_admin::read::{FailureQuery, fault_sentence};
+use tidegate_admin::read::{FailureQuery, fault_sentence, in_region};
 use tidegate_admin::{Client, FeatureLevelView, Json, OverrideView, Permission, Result, State};
 use tidegate_journal::progress::Destination;
 use tidegate_journal::usage::Import;
-use tidegate_routing::Timestamp;
+use tidegate_routing::{ObservedState, OutageCause, Timestamp};
 use tidegate_spec::MeshConfig;
 use tidegate_spec::fault::FaultEffect;
 use tidegate_spec::residency::Resident;
 
 use super::EdgeSource;
+use crate::active_config::state::RoutingState;
 use crate::shared::Shared;
 
 pub(super) async fn status(State(EdgeSource { shared, readiness }): State<EdgeSource>, client: Result<Client>) -> Json<EdgeStatus> {
@@ -40,7 +41,8 @@ pub(super) async fn status(State(EdgeSource { shared, readiness }): State<EdgeSo
         left_out: rejection.left_out,
         seconds_left: rejection.until - now,
     });
-    let failing = shared.failing(&shared.recent_failures(&FailureQuery::default())).into_iter();
+    let recent = shared.recent_failures(&FailureQuery::default());
+    let failing = shared.failing(&recent).into_iter();
     let failing =
         failing.map(|one| Failing { message: format!("{} {}", one.sentence, one.extent()), unavailable_models: one.unavailable_models });
     let fault = shared.health.uptime.fault().map(|fault| format!("{} {}", fault_sentence(&fault, &shared.region), fault.evidence));
@@ -64,7 +66,14 @@ pub(super) async fn status(State(EdgeSource { shared, readiness }): State<EdgeSo
             .chain(rejected_keys)
             .chain(shared.config.ledger.default_problem.clone())
             .collect(),
-        notes: [problems.new_models(&state), residency, without_effect.collect()].concat(),
+        notes: [
+            Vec::from_iter(recent.waiting.sentence()),
+            down_providers(&shared, &state),
+            problems.new_models(&state),
+            residency,
+            without_effect.collect(),
+        ]
+        .concat(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
         region: shared.region.to_string(),
         revision: state.snapshot.revision(),
@@ -99,6 +108,18 @@ pub(super) async fn status(State(EdgeSource { shared, readiness }): State<EdgeSo
         }),
         overrides: state.config.overrides.iter().map(OverrideView::from).collect(),
     })
+}
+
+/// They are no fault of the edge, but they are what the console says.
+fn down_providers(shared: &Shared, state: &RoutingState) -> Vec<String> {
+    let mut names = BTreeSet::new();
+    for (endpoint, target) in state.snapshot.endpoints().iter().zip(state.targets()) {
+        let status = shared.uptime().status(endpoint.id());
+        if status.state == ObservedState::Down && status.cause == OutageCause::Provider {
+            names.insert(&target.provider.name);
+        }
+    }
+    names.into_iter().map(|name| format!("{name} is down{}: `tidegate health` has its endpoints", in_region(&shared.region))).collect()
 }
 
 /// Names each service and trace receiver that gets prompts which must stay in a region, and that declares none.
