@@ -387,7 +387,7 @@ impl<'a> Context<'a> {
         if !missing.is_empty() && !has_rows {
             return Err(AdminError::unavailable("incomplete", Vec::from_iter(missing.iter().cloned()).join(" ")));
         }
-        let demo = if self.data.is_demo() { "-demo" } else { "" };
+        let demo = if self.data.is_demo() && self.shows_usage.load(Ordering::Relaxed) { "-demo" } else { "" };
         let incomplete = if missing.is_empty() { "" } else { "-incomplete" };
         let file = format!("attachment; filename=\"tidegate-{name}{demo}{incomplete}.csv\"");
         Ok(([(CONTENT_TYPE, "text/csv; charset=utf-8".to_owned()), (CONTENT_DISPOSITION, file)], csv).into_response())

@@ -215,7 +215,7 @@ impl Cell {
     pub(super) fn figures(&self) -> Markup {
         html! {
             span.num { (format::or_dash(self.uptime, format::uptime)) }
-            @if self.uptime.is_some() { " " span.num { "(" (format::percent(self.coverage)) " known)" } }
+            @if self.uptime.is_some() && self.coverage < FULL_COVERAGE { " " span.num { "(" (format::percent(self.coverage)) " known)" } }
         }
     }
 
@@ -315,3 +315,6 @@ pub(super) fn providers(catalog: &Catalog, regions: &[String], present: &Present
     };
     by_provider(catalog).into_iter().map(row).collect()
 }
+
+/// It would read as 100%.
+const FULL_COVERAGE: f64 = 0.995;

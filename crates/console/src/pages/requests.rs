@@ -119,7 +119,7 @@ fn table(cx: &Context<'_>, data: &Requests, query: &RequestQuery) -> Markup {
                 @let is_today = request.created_ms / DAY_MS == u64::from(cx.today());
                 tr {
                     td { a.action href=(cx.link_to("/requests", &request.id)) { @if !is_today { (format::date(request.created_ms)) " " } (format::clock(request.created_ms)) } }
-                    td { (outcome::label(request)) (outcome::marks(request)) }
+                    td.outcome { (outcome::label(request)) (outcome::marks(request)) }
                     td.clip { (or_dash(&request.model)) }
                     td {
                         (or_dash(request.providers.last().map_or("", String::as_str)))

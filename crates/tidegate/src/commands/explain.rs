@@ -65,10 +65,13 @@ pub(super) fn run(args: &ExplainArgs, output: &mut Output) -> anyhow::Result<Exi
 /// Who served, how it ended, what it cost.
 fn summary(generation: GenerationView) -> String {
     let millis = |time: Option<u64>| or_dash(time.map(|time| format!("{time} ms")));
+    let attempts = &generation.provider_responses;
+    let has_failed = !attempts.is_empty() && attempts.iter().all(|attempt| attempt.status.is_none_or(|status| status >= 400));
     format!(
-        "{}\n  model {}, served by {}\n  finish {}, first token {}, generation {}\n  tokens {} in, {} out, cost {} USD\n\n",
+        "{}\n  model {}, {} {}\n  finish {}, first token {}, generation {}\n  tokens {} in, {} out, cost {} USD\n\n",
         generation.id,
         generation.model,
+        if has_failed { "failed at" } else { "served by" },
         generation.provider_name,
         or_dash(generation.finish_reason),
         millis(generation.latency),

@@ -195,7 +195,7 @@ fn problems(edge: &EdgeStatus) -> Vec<String> {
         match plane.confirmed_seconds_ago {
             None => problems.push(format!("the control plane was never heard{lost}")),
             Some(age) if age > QUIET => {
-                problems.push(format!("the control plane was last heard {age} s ago{lost}: the last configuration stays in use"));
+                problems.push(format!("the control plane was last heard {age} s ago: the last configuration stays in use"));
             }
             Some(_) => {}
         }

@@ -53,7 +53,7 @@ struct LineItem {
 
 pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
     // The same error whether it is foreign or does not exist.
-    let not_found = "There is no such request in this scope. Requests are kept for up to 7 days.";
+    let not_found = "There is no such request in this scope. A request is listed once it has ended, and kept for up to 7 days.";
     let Some(mut data) = find(cx).await? else {
         if cx.recent().await.edges == 0 {
             cx.lacks("No edge responds, so recent requests are missing.".to_owned());
@@ -153,7 +153,7 @@ fn facts(cx: &Context<'_>, Request { request, record, .. }: &Request, key_name: 
     let is_known = cx.catalog().is_ok_and(|catalog| catalog.models.contains_key(&request.model));
     html! {
         dl.facts {
-            dt { "Outcome" } dd { (outcome::label(request)) (outcome::marks(request)) }
+            dt { "Outcome" } dd.outcome { (outcome::label(request)) (outcome::marks(request)) }
             dt { "Time" } dd { (format::utc(request.created_ms, "%Y-%m-%d %H:%M:%S%.3f")) }
             @if !request.model.is_empty() {
                 dt { "Model" } dd { @if is_known { a href=(cx.link_to("/models", &request.model)) { (request.model) } } @else { (request.model) } }
