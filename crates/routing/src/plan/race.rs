@@ -185,7 +185,7 @@ impl Plan {
             return false;
         }
         let waited = now.since(watch.since);
-        let is_suspect = health.breakers(attempt.endpoint).is_some_and(|breakers| breakers.endpoint.is_suspect(watch.since));
+        let is_suspect = watch.has_met_hang || health.breakers(attempt.endpoint).is_some_and(|all| all.endpoint.is_suspect(watch.since));
         let has_recovered =
             |one: &Candidate| one.state == CandidateState::Untried && self.has_recovered(one.endpoint, watch.since, health, now);
         let has_better_place = || self.has_healthy_alternative(health, attempt, now) || self.candidates.iter().any(has_recovered);
@@ -200,9 +200,11 @@ impl Plan {
         health.breakers(endpoint).is_some_and(|all| all.endpoint.completed_at() > since && all.hold(self.intent.tenant, now).is_none())
     }
 
-    /// Makes the endpoints candidates again at which this request has waited in vain before they recovered.
+    /// Makes the endpoints candidates again that this request has not reached, or has waited for in vain, before they recovered.
     fn reopen_recovered(&mut self, health: &Health, now: Timestamp) {
-        for choice in self.decision.attempts.iter().filter(|choice| choice.end == Some(AttemptEnd::FirstTokenTimeout)) {
+        for choice in
+            self.decision.attempts.iter().filter(|choice| matches!(choice.end, Some(AttemptEnd::FirstTokenTimeout | AttemptEnd::Connect)))
+        {
             let Some(chosen) = choice.chosen.filter(|chosen| self.has_recovered(chosen.endpoint, choice.at, health, now)) else { continue };
             for candidate in self.candidates.iter_mut().filter(|one| one.endpoint == chosen.endpoint && one.state == CandidateState::Tried)
             {

@@ -377,6 +377,41 @@ fn a_request_that_two_providers_have_lost_goes_to_the_first_that_recovers() {
 }
 
 #[test]
+fn a_second_attempt_that_has_waited_through_a_hang_makes_room_also_without_a_canary() {
+    for (reason, makes_room) in [(crate::StateReason::NotResponding, true), (crate::StateReason::Errors, false)] {
+        let mut world = World::new(["a", "b", "c"].map(|name| endpoint(name, 1_000)).into());
+        let needs = crate::Needs { buffered: true, ..crate::Needs::default() };
+        let (mut plan, first) = start(&world, Intent { needs, ..intent(&world, 1, r#"{"order":["a","b"]}"#) });
+        world.pass(9 * SECOND);
+        world.health.suspect_attempts(first.endpoint, world.now, Timestamp::default());
+        let second = plan.race(&world.snapshot, &world.health, &first, true, world.now).unwrap();
+        let mut check = |world: &World| plan.check(&world.snapshot, &world.health, &second, Progress::Waiting, world.now);
+        world.set_down("b", reason);
+        check(&world);
+        world.set_up("b");
+        world.pass(9 * SECOND);
+        assert_eq!(matches!(check(&world), Check::Abandon(_)), makes_room, "{reason:?}");
+    }
+}
+
+#[test]
+fn a_request_that_hangs_returns_to_an_endpoint_that_it_could_not_reach_once_that_serves() {
+    let mut world = World::new(vec![endpoint("a", 1_000), endpoint("b", 1_000)]);
+    let needs = crate::Needs { buffered: true, ..crate::Needs::default() };
+    let (mut plan, first) = start(&world, Intent { needs, ..intent(&world, 1, ORDERED) });
+    world.end(&mut plan, &first, AttemptEnd::Connect);
+    let second = world.attempt(&mut plan);
+    world.pass(9 * SECOND);
+    world.health.suspect_attempts(second.endpoint, world.now, Timestamp::default());
+    assert!(plan.race(&world.snapshot, &world.health, &second, true, world.now).is_none());
+
+    world.pass(9 * SECOND);
+    world.observe("a", AttemptEnd::Success, 1);
+    let third = plan.race(&world.snapshot, &world.health, &second, true, world.now);
+    assert_eq!(third.map(|attempt| world.name(attempt.endpoint)), Some("a"));
+}
+
+#[test]
 fn without_canaries_a_stream_that_lacks_its_head_is_the_evidence_for_a_whole_response() {
     let whole = crate::Needs { buffered: true, ..crate::Needs::default() };
     for (probe_spend_per_day, is_raced) in [(0.0, true), (0.1, false)] {
