@@ -21,6 +21,7 @@ def start(server: Server, **policy: object) -> None:
     lab = {"organisation": "acme", "limits": limits, "allowed_models": ["acme/alpha", "acme/beta"], "rules": {"budget_contact": "Lea"}}
     mapping = {"claims": {"groups": "lab"}, "workspace": "lab", "policy": {"allowed_models": ["acme/alpha", "acme/gamma"], **policy}}
     bindings = [{"role": "member", "workspace": "lab", "groups": ["lab"]}, {"role": "viewer", "groups": ["platform"]}]
+    bindings.append({"role": "owner", "workspace": "lab", "groups": ["leads"]})
     config = server.resources("alpha", "beta", "gamma") | {
         "organisations": {"acme": {}},
         "workspaces": {"lab": lab},
@@ -148,4 +149,12 @@ def test_pages_have_no_provider_of_another_organization_and_no_price_that_the_vi
     assert seen(other) == ("6", ["cheap", "dear"])
     for path in ("/", "/models", "/models/acme/dear", "/health", "/health?report=on", "/requests", "/rankings", "/status"):
         assert "private" not in other.client.get(path).raise_for_status().text.lower(), path
-    assert seen(server.console() ) == ("3", ["private", "cheap", "dear"])
+    assert seen(server.console()) == ("3", ["private", "cheap", "dear"])
+
+
+def test_an_owner_sees_the_budget_of_a_person_who_has_only_tokens(server: Server, world: World) -> None:
+    start(server)
+    Console().sign_in("bob", "lab")
+    assert server.chat(world.token({"sub": "bob", "email": "bob@example.org", "groups": ["lab"]}), "acme/alpha").status_code == 200
+    owner = Console().sign_in("lea", "leads")
+    until(lambda: any(person["budget"] and "bob" in person["id"] for person in data(owner, "/people")["people"]))
