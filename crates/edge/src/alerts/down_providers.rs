@@ -8,6 +8,8 @@ use tidegate_routing::{ObservedState, OutageCause, Status};
 pub(super) struct Seen<'a> {
     pub(super) model: &'a str,
     pub(super) status: Status,
+    /// Its provider rejects every credential. That is no downtime, but failover hides it as well.
+    pub(super) is_blocked: bool,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -25,11 +27,11 @@ pub(super) enum Condition {
 impl Seen<'_> {
     /// A fault of our network is no outage of the provider.
     pub(super) fn is_down(&self) -> bool {
-        self.status.state == ObservedState::Down && self.status.cause == OutageCause::Provider
+        self.is_blocked || (self.status.state == ObservedState::Down && self.status.cause == OutageCause::Provider)
     }
 
     pub(super) fn is_usable(&self) -> bool {
-        !self.status.is_out() && self.status.state != ObservedState::Drained
+        !self.is_blocked && !self.status.is_out() && self.status.state != ObservedState::Drained
     }
 }
 
@@ -56,7 +58,7 @@ mod tests {
 
     #[test]
     fn only_a_model_that_was_down_shows_a_recovery() {
-        let seen = |model, state, cause| Seen { model, status: Status { state, cause, ..Status::default() } };
+        let seen = |model, state, cause| Seen { model, status: Status { state, cause, ..Status::default() }, is_blocked: false };
         let affected = BTreeSet::from(["a".to_owned()]);
         let of = |state, cause| Condition::of(&[seen("a", state, cause), seen("b", ObservedState::Up, cause)], &affected);
         assert_eq!(of(ObservedState::Down, OutageCause::Provider), Condition::Down(affected.clone()));
@@ -64,6 +66,8 @@ mod tests {
         assert_eq!(of(ObservedState::Unknown, OutageCause::Provider), Condition::Unknown);
         assert_eq!(of(ObservedState::Drained, OutageCause::Provider), Condition::Unknown);
         assert_eq!(of(ObservedState::Up, OutageCause::Provider), Condition::Recovered);
+        let blocked = Seen { is_blocked: true, ..seen("a", ObservedState::Up, OutageCause::Provider) };
+        assert_eq!(Condition::of(&[blocked], &affected), Condition::Down(affected.clone()));
         assert_eq!(Condition::of(&[], &affected), Condition::Removed);
     }
 }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use tidegate_admin::read::{FailureQuery, ModelOutcomes, fault_sentence, in_region};
+use tidegate_admin::read::{FailureQuery, ModelOutcomes, ProviderState, fault_sentence, in_region};
 use tidegate_admin::words::list;
 use tidegate_health::edge::SAME_FAULT;
 use tidegate_routing::{OutageCause, StateReason};
@@ -213,8 +213,11 @@ impl Announcer {
         let state = shared.state.load_full();
         let now_ms = self.now_ms();
         let mut by_provider: BTreeMap<&str, Vec<Seen<'_>>> = BTreeMap::new();
+        let blocked = shared.unusable(&state).into_iter().filter(|unusable| unusable.state == ProviderState::Blocked);
+        let blocked: BTreeSet<String> = blocked.map(|unusable| unusable.provider).collect();
         for (endpoint, target) in state.snapshot.endpoints().iter().zip(state.targets()) {
-            let seen = Seen { model: &target.model, status: shared.uptime().status(endpoint.id()) };
+            let is_blocked = blocked.contains(&target.provider.info.slug);
+            let seen = Seen { model: &target.model, status: shared.uptime().status(endpoint.id()), is_blocked };
             by_provider.entry(&target.provider.info.slug).or_default().push(seen);
         }
         let down: BTreeSet<&str> = by_provider.iter().filter(|(_, all)| all.iter().any(Seen::is_down)).map(|(slug, _)| *slug).collect();
@@ -398,7 +401,7 @@ fn describe_down(slug: &str, models: &BTreeSet<String>, by_provider: &BTreeMap<&
         .into_iter()
         .flatten()
         .find(|seen| seen.is_down())
-        .map_or("errors", |seen| StateReason::label(seen.status.reason));
+        .map_or("errors", |seen| if seen.is_blocked { "credential_rejected" } else { StateReason::label(seen.status.reason) });
     let effect = if stranded.is_empty() {
         "Requests fail over to other endpoints.".to_owned()
     } else {

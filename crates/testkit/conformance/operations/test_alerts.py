@@ -181,3 +181,21 @@ def test_the_connection_test_sends_a_message_or_says_why_it_cannot(server: Serve
         assert strict.messages == plain.messages == []
         assert "it accepted a test event" in test("oauth")
         assert strict.subjects(SENDER) == ["A test"]
+
+
+@pytest.mark.timeout(300)
+def test_a_rejected_credential_that_failover_hides_is_reported_and_resolved(server: Server, world: World) -> None:
+    config = server.resources("alpha", "beta")
+    config["endpoints"][1] |= {"model": "acme/alpha", "standby": 1}
+    del config["models"]["acme/beta"]
+    config["providers"]["alpha"]["credentials"] = ["file:" + server.write("key", "expired")]
+    server.start("--config", server.write("server.yaml", server.with_webhook(config)))
+    key = server.new_key()
+    world.faults["alpha"] = 401
+    until(lambda: server.chat(key, "acme/alpha").raise_for_status() and world.events)
+    assert (world.events[0]["type"], world.events[0]["data"]["reason"]) == ("provider.down", "credential_rejected")
+
+    world.faults.clear()
+    server.write("key", "renewed")
+    until(lambda: server.chat(key, "acme/alpha").raise_for_status() and world.events[1:])
+    assert [event["type"] for event in world.events] == ["provider.down", "provider.recovered"]
