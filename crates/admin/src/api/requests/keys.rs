@@ -56,6 +56,7 @@ pub struct Edit {
     pub policy: Option<Value>,
     #[serde(alias = "organization")]
     pub organisation: Option<String>,
+    /// An empty text takes the key out of its workspace. Null changes nothing.
     pub workspace: Option<String>,
     pub declaration: Option<Declaration>,
     /// The `revision` of the key that the change was decided on.
