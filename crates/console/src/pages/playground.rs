@@ -15,10 +15,20 @@ use crate::market::Market;
 use crate::ui::{self, assets::POLICY};
 
 pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
-    let mut items = shelf::load(cx, &*cx.catalog()?, None, |model, _| model.market == Market::Chat).await?;
+    let catalog = cx.catalog()?;
+    let mut items = shelf::load(cx, &catalog, None, |model, _| model.market == Market::Chat).await?;
     items.sort_by_key(|item| std::cmp::Reverse((item.tokens, item.released_at)));
-    let models: Vec<&str> = items.iter().map(|item| &*item.slug).collect();
-    let mut chosen: Vec<&str> = cx.query.all("model").take(MOST_COLUMNS).collect();
+    let access = cx.data.own_access(&catalog);
+    // A team may be restricted to a model's name.
+    let own_name = |slug: &str| {
+        let name =
+            access.as_ref().zip(catalog.snapshot.model(slug)).and_then(|(access, model)| (access.name_for)(&catalog.snapshot, model));
+        name.unwrap_or_else(|| slug.to_owned())
+    };
+    let names: Vec<String> = items.iter().map(|item| own_name(&item.slug)).collect();
+    let asked: Vec<String> = cx.query.all("model").take(MOST_COLUMNS).map(own_name).collect();
+    let models: Vec<&str> = names.iter().map(String::as_str).collect();
+    let mut chosen: Vec<&str> = asked.iter().map(String::as_str).collect();
     let next = |chosen: &[&str]| models.iter().copied().find(|model| !chosen.contains(model)).unwrap_or_default();
     while chosen.len() < 2 {
         chosen.push(next(&chosen));
