@@ -167,7 +167,7 @@ struct WrittenFee {
     /// Percentage of the cost, for responses served with the gateway's own credentials. Default: 0.
     #[serde(with = "As::<Percent>")]
     markup_percent: u32,
-    /// Percentage of the list price, for responses served with `own_key` (BYOK) credentials, which the provider bills directly. Default: 0.
+    /// Percentage of the cost, for responses served with `own_key` (BYOK) credentials, which the provider bills directly. Default: 0.
     #[serde(with = "As::<Percent>")]
     own_key_percent: u32,
 }
