@@ -7,6 +7,7 @@ mod estimate;
 mod file;
 mod list;
 pub(super) mod own;
+pub(super) mod spent;
 mod view;
 
 use std::collections::{BTreeMap, BTreeSet};

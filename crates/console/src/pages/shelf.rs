@@ -141,6 +141,10 @@ impl<'a> UsableOffers<'a> {
         Self { catalog, access: cx.data.own_access(catalog) }
     }
 
+    pub(super) fn of_key(cx: &Context<'_>, catalog: &'a Catalog, id: &str) -> Self {
+        Self { catalog, access: cx.data.key_access(id) }
+    }
+
     /// Drained ones are among them.
     pub(super) fn of_model(&self, slug: &str) -> Vec<Offer<'a>> {
         let snapshot = &self.catalog.snapshot;

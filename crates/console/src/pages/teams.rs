@@ -6,9 +6,7 @@ use maud::{Markup, html};
 use serde_json::{Value, json};
 use tidegate_admin::api::requests::{PutResource, body_of};
 use tidegate_admin::api::{PlanView, PolicyOutline, ResourceView};
-use tidegate_admin::read::Owner;
 use tidegate_admin::{AdminError, PREFIX, Result, Role};
-use tidegate_ledger::Money;
 
 use super::fields::remove_at;
 use super::managers::Managers;
@@ -16,7 +14,7 @@ use super::{budgets, diff, limits, tags};
 use crate::access::{Right, Scope};
 use crate::context::{Context, Page, forbidden};
 use crate::params::{Link, encode};
-use crate::ui::{self, format};
+use crate::ui;
 
 /// The team that a request names, and its present configuration.
 struct Target {
@@ -159,25 +157,11 @@ async fn review(cx: &Context<'_>, target: &Target) -> Result<Response> {
         [] => html! { section.card { (ui::empty("Nothing would change", "Go back and edit a limit.")) } },
         changes => {
             let buttons = html! { div.actions { button.primary { "Apply" } a href=(cx.link("/keys")) { "Cancel" } } };
-            html! { (diff::cards(changes)) (spent_so_far(cx, target).await) section.card { (ui::change_form(&step(cx, "/team/apply"), fields, buttons)) } }
+            let spent = budgets::spent::notice(cx, &changes[0], &changes[0].id.name).await;
+            html! { (diff::cards(changes)) (spent) section.card { (ui::change_form(&step(cx, "/team/apply"), fields, buttons)) } }
         }
     };
     Ok(cx.show(&Page { title: "Review the change".into(), body, ..Page::default() }))
-}
-
-/// A budget below that rejects requests at once.
-async fn spent_so_far(cx: &Context<'_>, target: &Target) -> Markup {
-    let owner = if target.kind == "workspace" { Owner::Workspace(target.name.clone()) } else { Owner::Organisation(target.name.clone()) };
-    let list = cx.data.counters(vec![owner], Vec::new()).await.unwrap_or_default();
-    let mut spent = Vec::new();
-    for budget in budgets::combined(list.budgets) {
-        if !budget.per_user && !budget.prepaid && budget.model.is_none() && budget.provider.is_none() {
-            let used = format::money(Money::from_picodollars(i128::from(budget.used_micro_usd) * 1_000_000));
-            let period = budget.dimension.trim_start_matches("spend_");
-            spent.push(if period == "total" { format!("{used} in total") } else { format!("{used} this {period}") });
-        }
-    }
-    html! { @if !spent.is_empty() { p.notice.none { "It has spent " (spent.join(", ")) ". A budget below that rejects its requests at once." } } }
 }
 
 pub(crate) async fn apply(cx: &Context<'_>) -> Result<Response> {

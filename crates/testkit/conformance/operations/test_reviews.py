@@ -1,5 +1,8 @@
 """What the console says before a step that takes money or access away is what then happens."""
 
+import json
+import re
+
 from conftest import Console, Server, until
 
 
@@ -21,13 +24,40 @@ def test_a_top_up_after_invoices_counts_the_earlier_balance(server: Server) -> N
     assert "once it has spent $30.00 more" in review
 
 
-def test_the_review_of_a_budget_has_what_is_spent(server: Server) -> None:
+def test_the_review_of_a_first_budget_has_what_is_spent(server: Server) -> None:
     console, key = start(server)
-    team = "/team/{}?organisation=acme"
-    revision = console.submit(team.format("plan"), spend_per_month="700").text.split('name="revision" value="')[1].split('"')[0]
-    assert console.submit(team.format("apply"), spend_per_month="700", revision=revision).status_code == 303
     assert server.chat(key, "acme/alpha").status_code == 200
-    until(lambda: "It has spent $0.003" in console.submit(team.format("plan"), spend_per_month="0.001").text)
+    until(lambda: "$0.0030 in total" in console.submit("/team/plan?organisation=acme", spend_per_month="0.001").text)
+
+    def of_organisation(field: str) -> str:
+        return console.submit("/settings/organisations/plan?name=acme", **{field: "5"}).text
+
+    assert "$0.0030 in total" in of_organisation("spec.credits")
+    other = of_organisation("spec.fee.markup_percent")
+    assert ("markup_percent" in other, "It has spent" in other) == (True, False)
+
+    key_id = json.loads(server.run("keys", "list", "--json"))["keys"][0]["id"]
+    revision = re.findall(r'name="revision" value="(\d+)"', console.client.get(f"/keys/{key_id}").text)[0]
+    settings = {"revision": revision, "name": "app", "team": "organisation:acme"}
+    assert "$0.0030 in total" in console.submit(f"/keys/{key_id}/edit", **settings, spend_per_month="0.001").text
+
+
+def test_the_review_of_a_provider_names_the_keys_that_have_no_other(server: Server) -> None:
+    server.start("--config", server.write("server.yaml", server.resources("alpha")))
+    server.run("apply", "-f", server.write("beta.yaml", server.resources("beta")), "--manager", "console", "--yes")
+    server.run("keys", "create", "--name", "bound", "--policy", server.write("policy.json", {"preferences": {"only": ["beta"]}}))
+    server.run("keys", "create", "--name", "free")
+    review = server.console().submit("/settings/providers/plan?name=beta", **{"spec.name": "Renamed"}).text
+    assert (">bound</a>" in review, ">free</a>" in review) == (True, False)
+
+
+def test_the_playground_asks_for_a_model_by_the_name_that_a_key_may_use(server: Server) -> None:
+    server.start("--config", server.write("server.yaml", server.resources("alpha") | {"names": {"company/fast": {"model": "acme/alpha"}}}))
+    named = server.new_key("--policy", server.write("policy.json", {"allowed_models": ["company/fast"]}))
+    for key, name in [(named, "company/fast"), (server.run("keys", "create", "--name", "free"), "acme/alpha")]:
+        console = Console()
+        console.submit("/sign-in", secret=key)
+        assert console.client.get("/playground?format=json").json()["data"] == [name]
 
 
 def test_a_role_binding_needs_a_team_that_exists(server: Server) -> None:

@@ -15,7 +15,7 @@ use super::{detail, lists};
 use crate::access::{Right, Scope};
 use crate::context::{Confirmation, Context, forbidden, scope_named};
 use crate::pages::key_use::{KeyUse, add_last_use, last_use};
-use crate::pages::{diff, limits, tags};
+use crate::pages::{budgets, diff, limits, tags};
 use crate::params::encode;
 use crate::source::KeyInfo;
 use crate::ui::{self, format};
@@ -51,8 +51,10 @@ async fn edit_settings(cx: &Context<'_>, key: &KeyInfo) -> Result<Response> {
     }
     let is_moved = team != key.team();
     let change = ChangeView { action: ChangeAction::Update, id: IdView { kind: "key".into(), name: key.name.clone() }, before, after };
+    let spent = budgets::spent::notice(cx, &change, &key.id).await;
     let effect = html! {
         (diff::cards(&[change]))
+        (spent)
         @if is_moved { p.notice.warn { "The budgets and restrictions of its new team apply at once. Its earlier usage stays with the old team." } }
         @if is_moved && key.person.is_some() { p.notice.warn { "It is a personal key, so it is rejected unless its person belongs to the new team." } }
     };

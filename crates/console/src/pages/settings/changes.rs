@@ -13,12 +13,12 @@ use tidegate_admin::{AdminError, PREFIX, Result, Role};
 use tidegate_spec::catalog::endpoint_name;
 
 use super::sections::ProviderKind;
-use super::{Section, Target, blockers, credentials, editor, low_prices};
+use super::{Section, Target, blockers, credentials, dependent_keys, editor, low_prices};
 use crate::catalog::Team;
 use crate::context::{Context, Page, forbidden};
 use crate::form;
 use crate::pages::fields::items;
-use crate::pages::{diff, teams};
+use crate::pages::{budgets, diff, teams};
 use crate::params::Link;
 use crate::session::Purpose;
 use crate::ui::{self, format};
@@ -48,7 +48,7 @@ pub(crate) async fn plan(cx: &Context<'_>) -> Result<Response> {
         Err(problems) => return Ok(editor::rejected(cx, &target, StatusCode::BAD_REQUEST, &problems, Markup::default())),
     };
     match plan.dry_run(cx, target.section).await {
-        Ok(result) => Ok(cx.show(&review(cx, target.section, &plan, &result))),
+        Ok(result) => Ok(cx.show(&review(cx, target.section, &plan, &result).await)),
         Err(error) if error.status.is_client_error() => {
             let blockers = blockers::links(cx, &error, target.section.kind, &plan.name).await;
             Ok(editor::rejected(cx, &target, error.status, &plan.problems(error), blockers))
@@ -168,7 +168,7 @@ fn unknown_team_of_binding(cx: &Context<'_>, section: &Section, spec: &Value) ->
 }
 
 /// `result` is the dry run's.
-fn review(cx: &Context<'_>, section: &Section, plan: &Plan, result: &ChangeResponse) -> Page {
+async fn review(cx: &Context<'_>, section: &Section, plan: &Plan, result: &ChangeResponse) -> Page {
     let changes = &result.plan.changes;
     let (own, others): (Vec<_>, Vec<_>) = changes.iter().partition(|change| change.id.kind == section.kind && change.id.name == plan.name);
     let roles = cx.rights.admin_roles();
@@ -180,6 +180,10 @@ fn review(cx: &Context<'_>, section: &Section, plan: &Plan, result: &ChangeRespo
         input type="hidden" name="plan" value=(cx.app.sealer.seal(Purpose::Plan, plan, cx.now_ms + REVIEW_MS));
         @if !cx.is_one_server() { label.check { input type="checkbox" name="immediate" checked[is_unused]; "Send it to all edges at once, without a staged rollout" } }
     };
+    let effect = match own.first() {
+        Some(change) => effect_of_change(cx, change).await,
+        None => Markup::default(),
+    };
     let body = html! {
         @if own.iter().any(|change| loses_secret(change)) {
             p.notice.warn {
@@ -189,6 +193,7 @@ fn review(cx: &Context<'_>, section: &Section, plan: &Plan, result: &ChangeRespo
         }
         @if plan.spec.is_none() { (effect_of_deletion(cx, section, plan)) }
         @for change in own { (diff::cards(std::slice::from_ref(change))) }
+        (effect)
         @if let Some(question) = plan.spec.as_ref().and_then(low_prices::question) { p.notice.warn { (ui::message(&question)) } }
         @if !others.is_empty() { (further(&others)) }
         @if let Some(why) = &result.not_staged { p.notice.warn { "All edges get this at once: " (why) "." } }
@@ -202,6 +207,21 @@ fn review(cx: &Context<'_>, section: &Section, plan: &Plan, result: &ChangeRespo
         @if let Some(spec) = &plan.spec { (section.yaml(&plan.name, spec)) }
     };
     Page { title: "Review the change".into(), body, ..Page::default() }
+}
+
+/// Whose requests it may end.
+async fn effect_of_change(cx: &Context<'_>, change: &ChangeView) -> Markup {
+    match change.id.kind.as_str() {
+        _ if change.before.is_null() => Markup::default(),
+        "provider" => dependent_keys::notice(cx, &change.id.name, change.after.is_null()),
+        "role_binding" if matches!(change.before["role"].as_str(), Some("member" | "owner")) => html! {
+            p.notice.warn {
+                "Whoever loses this role loses it in the console at once. Their personal keys work until their sign-in is next refreshed: "
+                "for up to 20 minutes, or 30 days if the identity provider gives no refresh tokens. To stop those at once, disable the person."
+            }
+        },
+        _ => budgets::spent::notice(cx, change, &change.id.name).await,
+    }
 }
 
 fn effect_of_deletion(cx: &Context<'_>, section: &Section, plan: &Plan) -> Markup {
