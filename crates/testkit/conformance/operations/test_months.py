@@ -1,6 +1,7 @@
 """The end of a month in a time zone: statements, budgets, FOCUS files and credits agree, and a name moves on its date."""
 
 import csv
+import math
 import time
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
@@ -34,7 +35,7 @@ class Company:
 
     def restart_at(self, moment, **settings):
         self.server.stop()
-        self.clock.advance(int((moment - self.now()).total_seconds()))
+        self.clock.advance(math.ceil((moment - self.now()).total_seconds()))
         self.world.ahead = self.clock.offset + self.clock.passed
         self.settings |= settings
         self.server.start("--config", self.server.write("server.yaml", self.settings))
