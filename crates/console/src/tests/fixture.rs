@@ -99,6 +99,8 @@ pub(crate) struct Fixture {
     pub(crate) many: AtomicU64,
     /// A key that has just used its budget up. The usage totals do not have that yet.
     pub(crate) just_spent: Mutex<Option<String>>,
+    /// A key that may no longer use any model.
+    pub(crate) restricted: Mutex<Option<String>>,
     pub(crate) counters_read: AtomicU64,
     /// Usage from this day on cannot be read.
     pub(crate) fails_from: AtomicU32,
@@ -148,6 +150,7 @@ impl Fixture {
             is_crowded: AtomicBool::new(false),
             many: AtomicU64::new(0),
             just_spent: Mutex::default(),
+            restricted: Mutex::default(),
             counters_read: AtomicU64::new(0),
             fails_from: AtomicU32::new(u32::MAX),
             deleted_before: AtomicU32::new(0),
@@ -521,10 +524,11 @@ impl Source for Fixture {
         true
     }
 
-    fn key_access(&self, _: &str) -> Option<crate::KeyAccess> {
+    fn key_access(&self, id: &str) -> Option<crate::KeyAccess> {
+        let is_free = self.restricted.lock().as_deref() != Some(id);
         Some(crate::KeyAccess {
             preferences: Arc::default(),
-            name_for: Box::new(|snapshot, model| Some(snapshot.models()[model.get()].slug().to_owned())),
+            name_for: Box::new(move |snapshot, model| is_free.then(|| snapshot.models()[model.get()].slug().to_owned())),
         })
     }
 

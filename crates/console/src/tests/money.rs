@@ -59,4 +59,6 @@ async fn an_idle_cheaper_provider_is_a_saving_for_keys_and_tokens() {
     assert_eq!(of_keys["saving_usd"], "0.014", "four keys");
     console.source.is_crowded.store(true, Ordering::Relaxed);
     assert_eq!(saving().await["saving_usd"], "0.0175", "and one person's tokens");
+    *console.source.restricted.lock() = Some("globex-key".to_owned());
+    assert_eq!(saving().await["saving_usd"], "0.014", "not a key that may no longer use the model");
 }

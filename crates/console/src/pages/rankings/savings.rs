@@ -2,14 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
-use std::sync::Arc;
 
 use foldhash::HashMap;
 use maud::{Markup, html};
 use serde::Serialize;
 use tidegate_admin::Result;
 use tidegate_ledger::{Facet, Money, Row, UsageTotals, is_probe_key};
-use tidegate_routing::{ObservedState, Preferences, RegionVerdict};
+use tidegate_routing::{ObservedState, RegionVerdict};
 
 use crate::catalog::Catalog;
 use crate::context::Context;
@@ -19,6 +18,7 @@ use crate::pages::budgets::own::choose_mapping;
 use crate::pages::experiments;
 use crate::pages::matrix::Present;
 use crate::pages::spenders::Spenders;
+use crate::source::KeyAccess;
 use crate::tally::Tally;
 use crate::ui::{self, format};
 use crate::uptime::{self, Span};
@@ -88,15 +88,20 @@ pub(super) async fn load(cx: &Context<'_>, catalog: &Catalog, window: &Range<u32
     let health = cx.data.health()?;
     let history = cx.uptime(Span::DAY, catalog)?;
     let present = Present::of_viewer(&health);
-    let mut policies: HashMap<(&str, &str), Option<Arc<Preferences>>> = HashMap::default();
+    let mut policies: HashMap<(&str, &str), Option<KeyAccess>> = HashMap::default();
+    let viewer = cx.data.own_access(catalog);
     let mut found: BTreeMap<(&str, &str), Found> = BTreeMap::new();
     for (ids, traffic) in groups.into_iter().take(MOST_GROUPS) {
         let [endpoint, region, key, workspace] = texts.texts(ids);
         let totals = &traffic.totals();
         let is_in_market = |model: &str| catalog.models.get(model).is_some_and(|model| model.market == market);
         let Some(offer) = catalog.offer(endpoint).filter(|offer| is_in_market(&offer.endpoint.model)) else { continue };
-        let policy = policies.entry((key, workspace)).or_insert_with(|| preferences_of(cx, catalog, key, workspace));
-        let Some(preferences) = policy else { continue };
+        let policy = policies.entry((key, workspace)).or_insert_with(|| access_of(cx, catalog, key, workspace));
+        let may_use = |access: &KeyAccess| (access.name_for)(&catalog.snapshot, offer.endpoint.model()).is_some();
+        let Some(KeyAccess { preferences, .. }) = policy.as_ref().filter(|access| may_use(access) && viewer.as_ref().is_none_or(may_use))
+        else {
+            continue;
+        };
         let is_healthy = |endpoint: &str| {
             let Some(offer) = catalog.offer(endpoint) else { return false };
             let verdict = present.row(endpoint, region).map(|row| row.verdict).unwrap_or_default();
@@ -137,13 +142,12 @@ pub(super) async fn load(cx: &Context<'_>, catalog: &Catalog, window: &Range<u32
     Ok(found.into_iter().filter_map(row).collect())
 }
 
-/// Those of a key, or of a person's tokens in a workspace. `None` for one that sends no more traffic, such as a revoked key.
-fn preferences_of(cx: &Context<'_>, catalog: &Catalog, usage_id: &str, workspace: &str) -> Option<Arc<Preferences>> {
-    let access = match catalog.issuer_of(usage_id) {
+/// That of a key, or of a person's tokens in a workspace. `None` for one that sends no more traffic, such as a revoked key.
+fn access_of(cx: &Context<'_>, catalog: &Catalog, usage_id: &str, workspace: &str) -> Option<KeyAccess> {
+    match catalog.issuer_of(usage_id) {
         Some(issuer) => cx.data.mapping_access(catalog, issuer, choose_mapping(cx, catalog, usage_id, Some(workspace))?),
-        None => cx.data.key_access(usage_id),
-    };
-    access.map(|access| access.preferences)
+        None => cx.data.key(usage_id).filter(|key| !key.disabled && !key.is_expired(cx.now_ms)).and_then(|_| cx.data.key_access(usage_id)),
+    }
 }
 
 /// An idle endpoint counts: a cheaper one that nobody uses is the very case to find.
