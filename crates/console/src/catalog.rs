@@ -144,6 +144,9 @@ pub struct Team {
     /// The webhooks that get its alerts, and those of its workspaces and keys.
     #[serde(skip)]
     pub alerts: Vec<String>,
+    /// What an organization pays on top of the prices, in parts per million. 0 for a workspace.
+    #[serde(skip)]
+    pub markup_ppm: u32,
 }
 
 impl Catalog {

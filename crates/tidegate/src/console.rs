@@ -67,6 +67,7 @@ fn catalog_of(mesh: &MeshConfig, countries: &BTreeMap<String, String>) -> Result
         limits: limits_json(&one.limits),
         budgets: Budgets::of(&one.limits, &one.rules),
         alerts: one.rules.alerts.clone(),
+        markup_ppm: one.fee.markup_ppm,
     });
     let workspaces = mesh.workspaces.iter().map(|one| Team {
         organisation: one.organisation.clone(),
@@ -74,6 +75,7 @@ fn catalog_of(mesh: &MeshConfig, countries: &BTreeMap<String, String>) -> Result
         limits: limits_json(&one.limits),
         budgets: Budgets::of(&one.limits, &one.rules),
         alerts: one.rules.alerts.clone(),
+        markup_ppm: 0,
     });
     let prices = mesh.endpoints.iter().map(|endpoint| Prices::of(&endpoint.prices)).collect();
     let mapping_info = |mapping: &ClaimMapping| MappingInfo {

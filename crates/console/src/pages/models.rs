@@ -82,6 +82,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
         note: format::count(items.len(), "model"),
         controls: tabs(cx),
         body: html! {
+            (fee(cx, &catalog))
             (filters(cx, &catalog, &regions))
             form.card.shelf action=(cx.plain_link("/compare")) {
                 @for (name, value) in cx.link("").params.iter() { input type="hidden" name=(name) value=(value); }
@@ -122,6 +123,12 @@ fn filter(cx: &Context<'_>) -> Result<impl Fn(&ModelInfo, Offer<'_>) -> bool + u
             && provider.as_ref().is_none_or(|provider| provider == offer.provider)
             && words.iter().all(|word| [&model.slug, &model.name].iter().any(|text| text.to_lowercase().contains(word)))
     })
+}
+
+/// Prices are shown without it, as `/v1/models` has them.
+fn fee(cx: &Context<'_>, catalog: &Catalog) -> Markup {
+    let markup_ppm: u32 = catalog.teams_of(cx.scope.organisation.as_deref(), None).map(|team| team.markup_ppm).sum();
+    html! { @if markup_ppm > 0 { p.notice.none { "Your organization pays a fee of " (f64::from(markup_ppm) / 1e4) "% on top of these prices." } } }
 }
 
 fn filters(cx: &Context<'_>, catalog: &Catalog, regions: &[String]) -> Markup {

@@ -123,6 +123,7 @@ impl Fixture {
             limits: vec![json!({ "spend_per_day": 5 })],
             budgets: daily(if workspace.is_some() { Scope::Workspace } else { Scope::Organisation }, 5),
             alerts: Vec::new(),
+            markup_ppm: 0,
         };
         let teams = vec![
             team("acme", None),

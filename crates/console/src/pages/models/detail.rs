@@ -101,6 +101,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
         controls: html! { @if model.market == Market::Chat { a.button href=(cx.link("/playground").with("model", &model.slug)) { "Try it in the playground" } } },
         body: html! {
             div.links { @if !data.description.is_empty() { p { (data.description) } } (data.item.tags()) @if let Some(released) = released { span.note { (released) } } }
+            (super::fee(cx, &catalog))
             (tiles(&data.item))
             (ui::card("Providers", "Prices are US dollars per million tokens. Valid responses and bars are of the last 24 hours.", table(cx, &data, &regions, &history)))
             (cheaper::card(cx, &model.slug, &data.cheaper_alternatives))
