@@ -197,7 +197,7 @@ async fn signing_out_of_one_link_leaves_the_sessions_of_other_links() {
 #[tokio::test]
 async fn a_change_needs_a_session_and_a_page_of_the_console() {
     let console = Harness::new();
-    let form = "provider=a&action=drain&reason=r&nonce=n";
+    let form = "provider=a&action=pin&reason=r&nonce=n";
     let cookie = console.cookie_of("operator");
     let post = || Request::post(format!("{URL}/overrides")).header("cookie", &cookie);
     for foreign in [
@@ -211,7 +211,7 @@ async fn a_change_needs_a_session_and_a_page_of_the_console() {
     let bearer = |request: request::Builder| request.header("authorization", "Bearer token").header("origin", "https://console.test");
     assert_eq!(console.send(bearer(Request::post(format!("{URL}/overrides"))), form).await.status, 401);
     assert_eq!(console.send(bearer(Request::get(format!("{URL}/health?format=json"))), "").await.status, 200);
-    assert_eq!(console.post(&cookie, "/overrides", "provider=a&action=drain&nonce=n").await.status, 400, "no reason");
+    assert_eq!(console.post(&cookie, "/overrides", "provider=a&action=pin&nonce=n").await.status, 400, "no reason");
     assert!(console.source.changes.lock().is_empty());
     assert_eq!(console.send(post().header("origin", "https://console.test"), form).await.status, 303);
 }

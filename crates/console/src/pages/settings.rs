@@ -6,7 +6,6 @@
 pub(super) mod blockers;
 pub(crate) mod changes;
 pub(crate) mod credentials;
-mod dependent_keys;
 pub(crate) mod editor;
 pub(crate) mod list;
 mod low_prices;

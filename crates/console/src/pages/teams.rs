@@ -10,7 +10,7 @@ use tidegate_admin::{AdminError, PREFIX, Result, Role};
 
 use super::fields::remove_at;
 use super::managers::Managers;
-use super::{budgets, diff, limits, tags};
+use super::{diff, effects, limits, tags};
 use crate::access::{Right, Scope};
 use crate::context::{Context, Page, forbidden};
 use crate::params::{Link, encode};
@@ -157,8 +157,7 @@ async fn review(cx: &Context<'_>, target: &Target) -> Result<Response> {
         [] => html! { section.card { (ui::empty("Nothing would change", "Go back and edit a limit.")) } },
         changes => {
             let buttons = html! { div.actions { button.primary { "Apply" } a href=(cx.link("/keys")) { "Cancel" } } };
-            let spent = budgets::spent::notice(cx, &changes[0], &changes[0].id.name).await;
-            html! { (diff::cards(changes)) (spent) section.card { (ui::change_form(&step(cx, "/team/apply"), fields, buttons)) } }
+            html! { (diff::cards(changes)) (effects::of_changes(cx, changes).await) section.card { (ui::change_form(&step(cx, "/team/apply"), fields, buttons)) } }
         }
     };
     Ok(cx.show(&Page { title: "Review the change".into(), body, ..Page::default() }))

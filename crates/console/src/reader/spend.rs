@@ -118,6 +118,12 @@ impl Reader<'_> {
         self.key(id).and_then(|_| self.data.source.key_access(id))
     }
 
+    /// What the restrictions of a team, and those above it, allow.
+    pub(crate) fn team_access(&self, team: &Scope) -> Option<KeyAccess> {
+        let access = self.data.source.person_access(team.organisation.as_deref(), team.workspace.as_deref(), None);
+        access.filter(|_| self.scope.contains(team))
+    }
+
     /// What the tokens of the mapping at this position may use.
     pub(crate) fn mapping_access(&self, catalog: &Catalog, issuer: &IssuerInfo, position: usize) -> Option<KeyAccess> {
         let team = catalog.scope_of(issuer.mappings.get(position)?);

@@ -45,7 +45,7 @@ async fn an_error_keeps_the_form_with_its_values_and_its_idempotency_key() {
     let table = [
         ("operator", "/credits", "organisation=initech&amount=5&id=payment-7", "id", "payment-7"),
         ("operator", "/statement/rate", "month=2024-01&currency=chf&per_dollar=0.8", "per_dollar", "0.8"),
-        ("operator", "/overrides", "provider=a&action=drain&for=8h", "for", "8h"),
+        ("operator", "/overrides", "provider=a&action=pin&for=8h", "for", "8h"),
         ("owner", "/keys/other-key/expiry", "expires_on=2999-01-01", "expires_on", "2999-01-01"),
         ("owner", "/keys", "name=laptop&team=workspace:search", "name", "laptop"),
     ];
@@ -64,6 +64,7 @@ async fn a_step_that_takes_something_away_shows_its_effect_first() {
     let table = [
         ("operator", "/credits", "organisation=acme&amount=100&id=a&reason=r".to_owned(), "rejected once it has spent $100.00 more"),
         ("operator", "/credits", "organisation=acme&amount=-50&id=a&reason=r".to_owned(), "The balance is $0, and becomes −$50.00"),
+        ("operator", "/overrides", "provider=a&action=drain".to_owned(), "no other provider, so their requests fail: x/m"),
         ("owner", "/keys/other-key/disable", String::new(), "until it is enabled again"),
         ("owner", "/keys/other-key/revoke", String::new(), "cannot be taken back"),
         ("owner", "/people/grant", format!("{grant}&amount=0.4"), "falls from $0.60 to $0.40 a day"),

@@ -34,7 +34,7 @@ def test_the_review_of_a_first_budget_has_what_is_spent(server: Server) -> None:
 
     assert "$0.0030 in total" in of_organisation("spec.credits")
     other = of_organisation("spec.fee.markup_percent")
-    assert ("markup_percent" in other, "It has spent" in other) == (True, False)
+    assert ("markup_percent" in other, "has spent" in other) == (True, False)
 
     key_id = json.loads(server.run("keys", "list", "--json"))["keys"][0]["id"]
     revision = re.findall(r'name="revision" value="(\d+)"', console.client.get(f"/keys/{key_id}").text)[0]
@@ -49,6 +49,52 @@ def test_the_review_of_a_provider_names_the_keys_that_have_no_other(server: Serv
     server.run("keys", "create", "--name", "free")
     review = server.console().submit("/settings/providers/plan?name=beta", **{"spec.name": "Renamed"}).text
     assert (">bound</a>" in review, ">free</a>" in review) == (True, False)
+
+
+def test_a_review_says_which_models_are_left_without_a_provider(server: Server) -> None:
+    server.start("--config", server.write("server.yaml", server.resources("alpha")))
+    second = server.resources("beta", "gamma")
+    second["endpoints"][1]["model"] = "acme/alpha"
+    second["names"] = {"company/fast": {"model": "acme/alpha"}}
+    applied = server.run("apply", "-f", server.write("more.yaml", second), "--manager", "console", "--yes")
+    revision = re.findall(r"revision (\d+)", applied)[-1]
+    console = server.console()
+    warning = "no other provider, so their requests fail: acme/beta."
+
+    def deletion(section: str, name: str) -> str:
+        return console.submit(f"/settings/{section}/plan?name={name}", delete="true").text
+
+    assert warning in deletion("endpoints", "acme/beta@beta")
+    assert "no other provider" not in deletion("endpoints", "acme/alpha@gamma")
+    assert "Requests for company/fast fail" in deletion("names", "company/fast")
+    assert "company/fast fail" in console.submit(f"/changes/{revision}/take-back").text
+    assert warning in console.submit("/overrides", provider="beta", action="drain").text
+    assert console.submit("/overrides", provider="gamma", action="drain").status_code == 303
+
+
+def test_the_review_of_a_key_names_the_models_of_its_team_and_is_applied_while_it_spends(server: Server) -> None:
+    teams = {"organisations": {"acme": {}}, "workspaces": {"lab": {"organisation": "acme", "allowed_models": ["acme/beta"]}}}
+    server.start("--config", server.write("server.yaml", server.resources("alpha", "beta") | teams))
+    console, key = server.console(), server.new_key()
+    edit = "/keys/{}/edit".format(json.loads(server.run("keys", "list", "--json"))["keys"][0]["id"])
+    revision = re.findall(r'name="revision" value="(\d+)"', console.client.get(edit.removesuffix("/edit")).text)[0]
+    settings = {"revision": revision, "name": "app", "team": "organisation:acme", "spend_per_month": "5"}
+    assert "Its team may use only acme/beta" in console.submit(edit, **settings | {"team": "workspace:lab"}).text
+
+    review = console.submit(edit, **settings).text
+    assert "Its team may use only" not in review
+    assert server.chat(key, "acme/alpha").status_code == 200
+    until(lambda: "$0.0030 in total" in console.submit(edit, **settings).text)
+    assert console.submit(edit, **settings, seen=re.findall(r'name="seen" value="(\w+)"', review)[0]).status_code == 303
+
+
+def test_models_tells_a_customer_of_its_fee(server: Server) -> None:
+    customers = {"organisations": {"acme": {"fee": {"markup_percent": 2.5}}, "own": {}}}
+    server.start("--config", server.write("server.yaml", server.resources("alpha") | customers))
+    console = server.console()
+    for path in ("/models", "/models/acme/alpha"):
+        assert "a fee of 2.5% on top" in console.text(f"{path}?scope=organisation:acme")
+        assert "fee of" not in console.text(f"{path}?scope=organisation:own") + console.text(path)
 
 
 def test_the_playground_asks_for_a_model_by_the_name_that_a_key_may_use(server: Server) -> None:

@@ -29,7 +29,12 @@ pub(in crate::pages) async fn notice(cx: &Context<'_>, change: &ChangeView, name
             Err(error) => return html! { p.notice.warn { "What it has spent is unknown: " (error.message) } },
         }
     }
-    html! { p.notice.none { "It has spent " (amounts.join(", ")) ". A budget below that rejects its requests at once, and so do credits below the total." } }
+    html! {
+        p.notice.none {
+            (change.id.name) " has spent " (amounts.join(", ")) ". A budget for all of its requests that is below that rejects them at once."
+            @if before["credits"] != after["credits"] { " Credits count the total." }
+        }
+    }
 }
 
 async fn spent(cx: &Context<'_>, facet: Facet, name: &str, window: Window) -> Result<Money> {

@@ -12,9 +12,9 @@ use tidegate_admin::api::{PlanView, RevisionDetails};
 use tidegate_admin::{AdminError, PREFIX, Result};
 
 use crate::context::{Confirmation, Context, Page, forbidden};
-use crate::pages::diff;
 use crate::pages::settings::blockers;
 use crate::pages::settings::changes::{further, loses_secret, moves_secret};
+use crate::pages::{diff, effects};
 use crate::params::{Link, encode};
 use crate::ui::{self, format};
 
@@ -33,7 +33,7 @@ pub(crate) async fn submit(cx: &Context<'_>) -> Result<Response> {
         Err(error) if error.problems.is_empty() => return Err(error),
         Err(error) => return Ok(refusal(cx, number, &error).await),
     };
-    if let Some(page) = cx.ask(confirmation(cx, &revision, &plan)) {
+    if let Some(page) = cx.ask(confirmation(cx, &revision, &plan).await) {
         return Ok(page);
     }
     let body = RollbackRequest { expected_revision: Some(plan.base_revision), ..request() };
@@ -69,7 +69,7 @@ async fn refusal(cx: &Context<'_>, number: u64, error: &AdminError) -> Response 
     (error.status, cx.show(&Page { title: format!("Revision {number}"), body, ..Page::default() })).into_response()
 }
 
-fn confirmation(cx: &Context<'_>, revision: &RevisionDetails, plan: &PlanView) -> Confirmation {
+async fn confirmation(cx: &Context<'_>, revision: &RevisionDetails, plan: &PlanView) -> Confirmation {
     let left_by_it: BTreeMap<_, _> = revision.changes.iter().map(|change| ((&change.id.kind, &change.id.name), &change.after)).collect();
     let changed_since = plan.changes.iter().filter(|change| left_by_it.get(&(&change.id.kind, &change.id.name)) != Some(&&change.before));
     let changed_since: Vec<&String> = changed_since.map(|change| &change.id.name).collect();
@@ -85,7 +85,10 @@ fn confirmation(cx: &Context<'_>, revision: &RevisionDetails, plan: &PlanView) -
     Confirmation {
         title: format!("Take back revision {number}"),
         effect,
-        background: html! { p { "All edges get it at once. If a file declares these values, change it too, or its next apply restores them." } },
+        background: html! {
+            (effects::of_changes(cx, &plan.changes).await)
+            p { "All edges get it at once. If a file declares these values, change it too, or its next apply restores them." }
+        },
         button: "Take it back",
         back: cx.link_to("/changes", &number.to_string()),
     }

@@ -14,8 +14,9 @@ use tidegate_admin::{AdminError, Result, Role};
 use super::incidents::{self, IncidentRow};
 use crate::access::Right;
 use crate::catalog::{Catalog, Offer};
-use crate::context::{Context, Page};
+use crate::context::{Confirmation, Context, Page};
 use crate::data::Uptime;
+use crate::pages::effects;
 use crate::pages::matrix::{self, Cell, Present, SPANS};
 use crate::pages::quality::{self, Valid};
 use crate::params::{Choice, choice, query_string};
@@ -175,6 +176,20 @@ pub(crate) async fn put_override(cx: &Context<'_>) -> Result<Response> {
     let actions = [Action::Drain, Action::Pin, Action::Disable].map(|action| choice(action.as_str(), "", action));
     let action = cx.form.choice("action", &actions)?.ok_or_else(|| AdminError::bad_request("`action` is `drain` or `pin`."))?.value;
     let region = cx.form.text("region").unwrap_or_default();
+    let is_target =
+        |offer: &Offer<'_>| if kind == TargetKind::Provider { offer.provider == target } else { *offer.endpoint.name == *target };
+    if action != Action::Pin
+        && let Some(effect) = effects::of_stopping(cx, is_target)
+        && let Some(page) = cx.ask(Confirmation {
+            title: format!("Drain {target}"),
+            effect,
+            background: Markup::default(),
+            button: "Drain",
+            back: cx.link_to("/health", provider),
+        })
+    {
+        return Ok(page);
+    }
     let body = NewOverride { kind, target: target.to_owned(), action, region, expires_in_seconds: seconds, ..NewOverride::default() };
     cx.change(Role::Operator, Method::PUT, "/overrides", body).await?;
     Ok(cx.redirect(&cx.link_to("/health", provider)))

@@ -15,7 +15,7 @@ use super::{detail, lists};
 use crate::access::{Right, Scope};
 use crate::context::{Confirmation, Context, forbidden, scope_named};
 use crate::pages::key_use::{KeyUse, add_last_use, last_use};
-use crate::pages::{budgets, diff, limits, tags};
+use crate::pages::{budgets, diff, effects, limits, tags};
 use crate::params::encode;
 use crate::source::KeyInfo;
 use crate::ui::{self, format};
@@ -50,15 +50,17 @@ async fn edit_settings(cx: &Context<'_>, key: &KeyInfo) -> Result<Response> {
         return Err(AdminError::bad_request("The key has these settings already. Edit one of them."));
     }
     let is_moved = team != key.team();
+    let is_restricted_anew = is_moved || before["allowed_models"] != after["allowed_models"];
     let change = ChangeView { action: ChangeAction::Update, id: IdView { kind: "key".into(), name: key.name.clone() }, before, after };
     let spent = budgets::spent::notice(cx, &change, &key.id).await;
     let effect = html! {
         (diff::cards(&[change]))
-        (spent)
+        @if is_restricted_anew { (effects::of_restricted_team(cx, &team)) }
         @if is_moved { p.notice.warn { "The budgets and restrictions of its new team apply at once. Its earlier usage stays with the old team." } }
         @if is_moved && key.person.is_some() { p.notice.warn { "It is a personal key, so it is rejected unless its person belongs to the new team." } }
     };
-    if let Some(page) = cx.ask(confirmation(cx, key, "Review the change", effect, "Apply").await) {
+    let review = confirmation(cx, key, "Review the change", effect, "Apply").await;
+    if let Some(page) = cx.ask(Confirmation { background: html! { (spent) (review.background) }, ..review }) {
         return Ok(page);
     }
 

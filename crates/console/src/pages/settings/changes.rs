@@ -13,12 +13,11 @@ use tidegate_admin::{AdminError, PREFIX, Result, Role};
 use tidegate_spec::catalog::endpoint_name;
 
 use super::sections::ProviderKind;
-use super::{Section, Target, blockers, credentials, dependent_keys, editor, low_prices};
-use crate::catalog::Team;
+use super::{Section, Target, blockers, credentials, editor, low_prices};
 use crate::context::{Context, Page, forbidden};
 use crate::form;
 use crate::pages::fields::items;
-use crate::pages::{budgets, diff, teams};
+use crate::pages::{diff, effects, teams};
 use crate::params::Link;
 use crate::session::Purpose;
 use crate::ui::{self, format};
@@ -180,10 +179,6 @@ async fn review(cx: &Context<'_>, section: &Section, plan: &Plan, result: &Chang
         input type="hidden" name="plan" value=(cx.app.sealer.seal(Purpose::Plan, plan, cx.now_ms + REVIEW_MS));
         @if !cx.is_one_server() { label.check { input type="checkbox" name="immediate" checked[is_unused]; "Send it to all edges at once, without a staged rollout" } }
     };
-    let effect = match own.first() {
-        Some(change) => effect_of_change(cx, change).await,
-        None => Markup::default(),
-    };
     let body = html! {
         @if own.iter().any(|change| loses_secret(change)) {
             p.notice.warn {
@@ -191,9 +186,8 @@ async fn review(cx: &Context<'_>, section: &Section, plan: &Plan, result: &Chang
                 "If you add it again, its models and prices are those of the catalog, without your edits."
             }
         }
-        @if plan.spec.is_none() { (effect_of_deletion(cx, section, plan)) }
         @for change in own { (diff::cards(std::slice::from_ref(change))) }
-        (effect)
+        (effects::of_changes(cx, changes).await)
         @if let Some(question) = plan.spec.as_ref().and_then(low_prices::question) { p.notice.warn { (ui::message(&question)) } }
         @if !others.is_empty() { (further(&others)) }
         @if let Some(why) = &result.not_staged { p.notice.warn { "All edges get this at once: " (why) "." } }
@@ -207,30 +201,6 @@ async fn review(cx: &Context<'_>, section: &Section, plan: &Plan, result: &Chang
         @if let Some(spec) = &plan.spec { (section.yaml(&plan.name, spec)) }
     };
     Page { title: "Review the change".into(), body, ..Page::default() }
-}
-
-/// Whose requests it may end.
-async fn effect_of_change(cx: &Context<'_>, change: &ChangeView) -> Markup {
-    match change.id.kind.as_str() {
-        _ if change.before.is_null() => Markup::default(),
-        "provider" => dependent_keys::notice(cx, &change.id.name, change.after.is_null()),
-        "role_binding" if matches!(change.before["role"].as_str(), Some("member" | "owner")) => html! {
-            p.notice.warn {
-                "Whoever loses this role loses it in the console at once. Their personal keys work until their sign-in is next refreshed: "
-                "for up to 20 minutes, or 30 days if the identity provider gives no refresh tokens. To stop those at once, disable the person."
-            }
-        },
-        _ => budgets::spent::notice(cx, change, &change.id.name).await,
-    }
-}
-
-fn effect_of_deletion(cx: &Context<'_>, section: &Section, plan: &Plan) -> Markup {
-    let is_prepaid = |team: &Team| team.budgets.limits.iter().any(|limit| limit.is_prepaid());
-    let has_credits = || cx.catalog().is_ok_and(|catalog| catalog.teams_of(Some(&plan.name), None).any(is_prepaid));
-    html! {
-        @if section.kind == "organisation" && has_credits() { p.notice.warn { "It has prepaid credits. Settle its balance under Credits first." } }
-        @if section.kind == "model" { p.notice.warn { "Requests for it get 404, also those of keys that may use no other model." } }
-    }
 }
 
 /// Whether a stored secret would go to a new destination.

@@ -5,9 +5,9 @@ use std::ops::ControlFlow;
 use foldhash::HashMap;
 use maud::{Markup, html};
 
+use super::shelf::UsableOffers;
 use crate::catalog::Catalog;
 use crate::context::Context;
-use crate::pages::shelf::UsableOffers;
 
 pub(super) fn notice(cx: &Context<'_>, provider: &str, is_deleted: bool) -> Markup {
     let Ok(catalog) = cx.catalog() else { return Markup::default() };
@@ -28,7 +28,7 @@ pub(super) fn notice(cx: &Context<'_>, provider: &str, is_deleted: bool) -> Mark
     html! {
         @if !keys.is_empty() {
             p.notice.warn {
-                "These keys may use no other provider, so their requests fail"
+                "These keys may use no provider but " (provider) ", so their requests fail"
                 @if !is_deleted { " if this change takes it from them" } ": "
                 @for (position, key) in keys.iter().take(MOST_NAMES).enumerate() {
                     @if position > 0 { ", " }
