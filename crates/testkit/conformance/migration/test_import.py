@@ -189,6 +189,15 @@ def test_restrictions_and_budgets_follow_a_name_that_is_moved_after_the_import(w
         assert [chat(url, "sk-spent", "claude").status for _ in range(2)][-1] == 402
 
 
+def test_a_model_name_that_is_a_slug_keeps_its_aliases_in_a_restriction_and_reports_a_lost_fallback(world):
+    config = f"""{MODEL}  - {{model_name: company/smart, litellm_params: {{model: openai/gpt-4.1}}}}
+router_settings: {{model_group_alias: {{best: company/smart}}, fallbacks: [{{company/smart: [chat]}}, {{chat: [company/smart]}}]}}
+"""
+    result, report = world.imported(config, [row("a", models=["best"]), row("b", models=["chat"]), row("c")])
+    assert result["keys"]["a"]["allowed_models"] == ["best", "company/smart"]
+    assert [name for name in "abc" if f"`{name}` gets no fallback" in report] == ["a"]
+
+
 def test_the_spend_of_the_present_period_is_carried_over(world):
     budget = {"max_budget": 10, "budget_duration": "30d", "budget_reset_at": "2027-02-01T00:00:00"}
     by_model = row("c", spend=4, model_max_budget={"chat": {"budget_limit": 5, "time_period": "30d"}})

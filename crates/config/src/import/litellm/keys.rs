@@ -123,6 +123,11 @@ impl<'a> Keys<'a> {
                     format!("a budget of `{name}` starts from 0, as the export lacks its present period: add `already_spent` to it"),
                 );
             }
+            let allowed: Vec<&str> = key["allowed_models"].as_array().into_iter().flatten().map(text).collect();
+            if let Some((model, fallback)) = self.models.lost_fallback(&allowed) {
+                let change = format!("`{name}` gets no fallback when it asks for `{model}`: add `{fallback}` to its `allowed_models`");
+                source.note_line(&export.name, *number, ImportOutcome::Changed, change);
+            }
             self.keys.insert(name, key);
         }
         Ok(())
@@ -244,7 +249,7 @@ impl<'a> Keys<'a> {
         Some(name.clone())
     }
 
-    /// The slugs that every list of models permits; empty for all.
+    /// The names that every list of models permits, so that a restriction follows when one is moved. Empty for all.
     fn allowed_models<'s>(&'s self, row: &'s Value, problems: &mut Vec<String>) -> BTreeSet<&'s str> {
         let owner = if row["team"].is_null() { "user" } else { "team" };
         let mut allowed: Option<BTreeSet<&str>> = None;
@@ -261,7 +266,7 @@ impl<'a> Keys<'a> {
         if allowed.as_ref().is_some_and(BTreeSet::is_empty) {
             problems.push("none of its models was imported".to_owned());
         }
-        allowed.into_iter().flatten().flat_map(|name| self.models.allowing(name)).collect()
+        allowed.into_iter().flatten().flat_map(|name| self.models.names_of(name)).collect()
     }
 }
 

@@ -105,9 +105,10 @@ impl Models {
         groups.map(|(name, _)| name.as_str()).chain(self.aliases.get(item).map(String::as_str))
     }
 
-    /// What allows a `model_name` and its aliases. These are the names themselves, so that a restriction follows when one is moved.
-    pub(super) fn allowing<'s>(&'s self, name: &'s str) -> Vec<&'s str> {
-        if self.slug(name) == Some(name) { vec![name] } else { self.names_of(name).collect() }
+    /// A `model_name` in this list that is a slug, and a fallback of it that the list lacks. Only a name brings its fallbacks along.
+    pub(super) fn lost_fallback(&self, allowed: &[&str]) -> Option<(&str, &str)> {
+        let mut of_slugs = allowed.iter().filter_map(|name| self.groups.get(*name).filter(|group| group.slug == *name));
+        of_slugs.find_map(|group| Some((&*group.slug, &**group.fallbacks.iter().find(|slug| !allowed.contains(&slug.as_str()))?)))
     }
 
     /// A slug, its `model_name` and the aliases of that.
@@ -116,7 +117,7 @@ impl Models {
     }
 
     /// A `model_name` and its aliases.
-    fn names_of<'s>(&'s self, name: &'s str) -> impl Iterator<Item = &'s str> {
+    pub(super) fn names_of<'s>(&'s self, name: &'s str) -> impl Iterator<Item = &'s str> {
         let aliases = self.aliases.iter().filter(move |(_, meant)| *meant == name);
         std::iter::once(name).chain(aliases.map(|(alias, _)| alias.as_str()))
     }
