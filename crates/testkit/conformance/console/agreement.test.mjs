@@ -228,18 +228,19 @@ test("the balancer takes the clients of a drained region elsewhere, and back, an
   assert.equal((await ofEu()).failed, failed);
 });
 
-test("Revert ends a running rollout, and restores the setting", async () => {
-  const field = page.locator("[name='spec.name']");
-  const name = async () => (await page.goto(url + PAGES["provider-form"])) && field.inputValue();
-  const before = await name();
-  await field.fill("Renamed");
+test("Revert ends a running rollout, and takes its change back", async () => {
+  const names = async () => (await page.request.get(`${url}/settings/names?format=json`)).text();
+  const models = await (await page.request.get(`${url}/playground?format=json`)).json();
+  await page.goto(`${url}/settings/names/edit`);
+  await page.locator("form.card [name=name]").fill("company/staged");
+  await page.locator("[name='spec.model']").fill(models.data[0]);
   await page.getByRole("button", { name: "Review the change" }).click();
   await submit(page, "Apply");
-  assert.equal(await name(), "Renamed");
+  assert.match(await names(), /company\/staged/);
 
   await page.goto(`${url}/cluster`);
   await submit(page.locator("form[action*=revert]"), "Revert");
   await page.getByRole("region", { name: "Staged rollouts" }).getByText("reverted").waitFor();
-  assert.equal(await name(), before);
+  assert.doesNotMatch(await names(), /company\/staged/);
   await eventually("all are well", assertWell);
 });
