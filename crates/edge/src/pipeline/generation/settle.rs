@@ -72,6 +72,10 @@ impl Generation {
             return;
         }
         self.remember_conversation(end, &bill.usage);
+        // Not with the record, which may wait for the very provider that hangs.
+        if end.ending == Ending::Cancelled && !self.context.is_internal && self.was_given_up() {
+            self.count_unserved(Unserved::GivenUp);
+        }
         if let Some(target) = self.target().filter(|_| end.ending == Ending::Completed) {
             target.observe_reasoning(facts.reasoning_in);
         }
@@ -230,9 +234,6 @@ impl Generation {
             }
         } else {
             metrics.request(self.context.arrived.api, &asked.slug, end.status, end.error_type);
-            if end.ending == Ending::Cancelled && self.was_given_up() {
-                self.count_unserved(Unserved::GivenUp);
-            }
             if end.ending == Ending::Cancelled && elapsed >= PATIENT && self.has_met_a_hang() {
                 metrics.slo_failure(FailureCause::Timeout);
             }
@@ -260,7 +261,8 @@ impl Generation {
     fn was_given_up(&self) -> bool {
         let is_silent = |note: &AttemptNote| self.context.state.health.silent_since(note.plan.endpoint, self.now()).is_some();
         let without_token = self.attempts.last().filter(|last| last.end == AttemptEnd::Cancelled && last.latency == last.duration);
-        without_token.is_some_and(|last| last.duration >= VERY_PATIENT || (last.duration >= PATIENT && is_silent(last)))
+        without_token
+            .is_some_and(|last| last.duration >= VERY_PATIENT || (last.duration >= PATIENT && (is_silent(last) || self.has_met_a_hang())))
     }
 
     /// Whether probes have shown that its last endpoint does not respond.
