@@ -59,6 +59,8 @@ def test_a_backup_that_fails_is_reported_until_one_succeeds(server, world):
     assert problems(world) == [("server.problem", "backup"), ("server.recovered", "backup")]
 
 
+# A problem from before a restart is resolved after a minute at the earliest.
+@pytest.mark.timeout(150)
 @pytest.mark.parametrize("lost", ["data", "data/control"])
 def test_a_lost_volume_is_reported_and_displaces_no_backup(server, world, lost):
     settings = {"backups": {"directory": "kept", "every": "1s", "keep": 1}}
@@ -70,15 +72,16 @@ def test_a_lost_volume_is_reported_and_displaces_no_backup(server, world, lost):
     shutil.rmtree(server.folder / lost)
     (server.folder / lost).mkdir()
 
-    for starts in (1, 2):
+    for _ in range(2):
         server.start("--config", file)
-        until(lambda starts=starts: len(world.events) == starts)
+        until(lambda: world.events)
         code, text = server.status()
         assert code == 1
         assert all("started EMPTY" in shown for shown in (text, server.log(), server.console().text("/")))
     assert set((server.folder / "kept").iterdir()) == before
     (server.folder / "data/started-empty").unlink()
     until(lambda: problems(world)[-1] == ("server.recovered", "empty_start"))
+    assert problems(world) == [("server.problem", "empty_start"), ("server.recovered", "empty_start")], "once, also after a restart"
     assert server.status()[0] == 0
 
 
