@@ -75,7 +75,7 @@ pub(crate) async fn page(cx: &Context<'_>) -> Result<Response> {
                 (ui::card("Rollouts", "", rollout_table(cx, &rollouts.rollouts)))
             }
             @if regions.len() > 1 && cx.may(Right::Operate) { (regions::drain_form(cx, &regions)) }
-            @if let Some(running) = rollouts.running.filter(|_| cx.may(Right::Operate)) {
+            @if cx.may(Right::Operate) && let Some(running) = rollouts.running {
                 @let form = ui::change_form(&cx.link(&format!("/rollouts/{running}/revert")), html! {}, html! { button.danger { "Revert" } });
                 (ui::card(&format!("Revert the rollout of revision {running}"), "", form))
             }

@@ -120,8 +120,10 @@ impl Reader<'_> {
 
     /// What the restrictions of a team, and those above it, allow.
     pub(crate) fn team_access(&self, team: &Scope) -> Option<KeyAccess> {
-        let access = self.data.source.person_access(team.organisation.as_deref(), team.workspace.as_deref(), None);
-        access.filter(|_| self.scope.contains(team))
+        if !self.scope.contains(team) {
+            return None;
+        }
+        self.data.source.person_access(team.organisation.as_deref(), team.workspace.as_deref(), None)
     }
 
     /// What the tokens of the mapping at this position may use.
